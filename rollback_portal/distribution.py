@@ -1,15 +1,27 @@
 """The version, file locations and command names, for both a checkout and an installed package."""
 
 import os
+import re
 from pathlib import Path
 from typing import NamedTuple
 
 VERSION = "0.12.0"
+MIN_SUPPORTED_VERSION = "0.11.0"  # of runners and the CLI
+VERSION_HEADER = "Portal-Version"  # in responses to the CLI
 
 PACKAGE = Path(__file__).resolve().parent
 BUNDLED_ROOT = PACKAGE / "home"  # created by the wheel build: a checkout's other top-level files
 INSTALLED = BUNDLED_ROOT.is_dir()
 ROOT = BUNDLED_ROOT if INSTALLED else PACKAGE.parent
+
+
+def is_older(version: str, other: str) -> bool:
+    """Compare the first three numbers of two versions. A version without numbers is older than any release."""
+    return _parse_version(version) < _parse_version(other)
+
+
+def _parse_version(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"[0-9]{1,9}", version)[:3]]
 
 
 def format_command(command: str) -> str:

@@ -142,6 +142,7 @@ MIDDLEWARE = [
     "django_htmx.middleware.HtmxMiddleware",
     "allauth.account.middleware.AccountMiddleware",
     "apps.detection.pre_approvals.middleware.PreApprovalMiddleware",
+    "apps.web.rest_api.cli_version.PortalVersionMiddleware",
     "apps.web.middleware.ApplicationErrorMiddleware",
 ]
 ROOT_URLCONF = "apps.portal.urls"

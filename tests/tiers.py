@@ -84,7 +84,6 @@ CURRENT_DOCKER_SMOKE_TESTS = (
 EXTENDED_GROUPS = (
     # Upgrades. The oldest snapshot passes through every migration.
     ExtendedGroup("tests/released/test_data.py", (OLDEST_SNAPSHOT, NEWEST_SNAPSHOT)),
-    ExtendedGroup("tests/released/test_downloads.py", (NEWEST_SNAPSHOT,)),
     ExtendedGroup("tests/instance/test_released_backups.py", (NEWEST_SNAPSHOT,)),
     # Real third-party programs.
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py", *HELM_SMOKE_TESTS)),

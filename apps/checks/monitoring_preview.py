@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
 from http import HTTPStatus
-from urllib.parse import urlsplit
 
 from django.utils import timezone
 
@@ -21,7 +20,6 @@ from apps.deployments import permissions, validation
 from apps.deployments.models import Environment, MonitoringChange
 from apps.deployments.services import (
     SecretHeaders,
-    WithholdingReason,
     apply_change,
     clean_headers,
     find_probe_route,
@@ -43,7 +41,6 @@ from apps.health.probes import (
     read_pages,
 )
 from apps.providers.runners import ProbeRoute
-from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
 MAX_TESTS_PER_MINUTE = 12  # for each user
 MAX_TEXT_CANDIDATES = 10  # for each path
@@ -143,8 +140,7 @@ def preview_monitoring(
         certificate_summary=certificate_summary,
         warnings=([shell_warning] if shell_warning else [])
         + certificate_warnings
-        + _list_header_warnings(results, headers)
-        + _list_runner_warnings(results, route),
+        + _list_header_warnings(results, headers),
         daily_requests=daily_requests if candidate.monitoring.is_continuous else None,
     )
 
@@ -266,28 +262,13 @@ def _get_advice(result: PathResult) -> str:
     return ""
 
 
-def _list_runner_warnings(results: list[PathResult], route: ProbeRoute | None) -> list[str]:
-    hops = [
-        result.chain.final for result in results if result.chain.final.via_runner and result.chain.final.is_measured
-    ]
-    limits = []
-    if any(hop.via_outdated_runner for hop in hops):
-        limits.append("This runner sends no cookies, and reads only the first 64 KB of a page.")
-    if route and not route.reports_edge_failures and any(urlsplit(hop.url).scheme == "https" for hop in hops):
-        limits.append("This runner reports a bad certificate like a crash, which can roll back a healthy release.")
-    return [" ".join([*limits, UPGRADE_INSTRUCTION])] if limits else []
-
-
 def _list_header_warnings(results: list[PathResult], headers: SecretHeaders) -> list[str]:
     """Say where the secret headers were not sent."""
     if not headers.values:
         return []
     hops = [hop for result in results for hop in result.chain.hops]
     warnings = []
-    reasons = {hop.headers.withheld for hop in hops}
-    if WithholdingReason.OUTDATED_RUNNER in reasons:
-        warnings.append(f"This runner is too old to send secret headers. {UPGRADE_INSTRUCTION}")
-    elif any(hop.via_runner and headers.list_keys(hop.url) and not hop.headers.values for hop in hops):
+    if any(hop.via_runner and headers.list_keys(hop.url) and not hop.headers.values for hop in hops):
         warnings.append("The secret headers were not entered for this runner, so it sent none. Enter them again.")
     used_keys = {key for hop in hops for key in headers.list_keys(hop.url)}
     if any(headers.applies_to(hop.url) for hop in hops):

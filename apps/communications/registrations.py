@@ -1,6 +1,6 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.communications import assignments, certificate_expiry, direct_messages, erasure, mfa_resets
+from apps.communications import assignments, certificate_expiry, direct_messages, erasure, mfa_resets, runner_outages
 from apps.communications.approvals import approval_notifications, break_glass
 from apps.communications.chat import interactions
 from apps.communications.incidents import corrections, routes, scope_announcements

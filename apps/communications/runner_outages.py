@@ -1,4 +1,4 @@
-"""Notifies administrators and chat channels once when a runner that connections use becomes unavailable."""
+"""Notifies administrators and chat channels once when a runner becomes unavailable or outdated."""
 
 from __future__ import annotations
 
@@ -21,14 +21,18 @@ from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.time_format import format_local_time
+from apps.providers.events import RUNNER_OUTDATED
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import (
     claim_outages,
+    describe_unsupported_version,
     get_reconnected_runners,
     get_reportable_outages,
     get_unnoticed_outages,
     track_outages,
 )
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 from rollback_portal.text import pluralise
 
 MAX_LISTED_RUNNERS = 10
@@ -76,6 +80,35 @@ def _report_organisation(organisation_id: UUID) -> int:
         link_url=link,
     )
     return len(runners)
+
+
+@event_handler("announce outdated runners", RUNNER_OUTDATED)
+def announce_outdated_runner(event: Event) -> None:
+    """Say how to upgrade the runner, unless that has happened since."""
+    runner = Runner.objects.get(pk=event.subject_id)
+    if not runner.is_outdated:
+        return
+    text = f"Rollback steps that use “{runner}” cannot run. {describe_unsupported_version(runner)}"
+    deduplication_key = f"runner-outdated:{event.pk}"
+    link = reverse("providers:runner", args=[runner.pk])
+    for chat in _group_by_chat([runner]):
+        enqueue(
+            chat,
+            f"{text}\n{settings.BASE_URL}{link}",
+            deduplication_key=deduplication_key,
+            kind=NotificationKind.RUNNER_OUTAGE,
+            scopes=(),
+        )
+    administrators = list_administrators(event.organisation_id)
+    notify_people(
+        RecipientChannels(administrators, subject=None, organisation_id=event.organisation_id),
+        text,
+        deduplication_key=deduplication_key,
+        kind=NotificationKind.RUNNER_OUTAGE,
+        scopes=(),
+        subject=fit_subject("Runner “{}” needs an upgrade", runner),
+        link_url=link,
+    )
 
 
 def list_administrators(organisation_id: UUID) -> list[Person]:

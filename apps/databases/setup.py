@@ -42,8 +42,10 @@ def find_setup_step(environment: Environment) -> SetupStep | None:
             url = reverse("providers:connection", args=[connection.pk], fragment="schema-warnings")
             return SetupStep(f"Add a read-only SQL connection to the database of “{connection.name}”.", url=url)
         if connection.runner and (target := get_compose_target(connection)):
-            needs_upgrade = "databases" not in target
-            command = build_consent_command("--read-schema", connection.runner, target, needs_upgrade=needs_upgrade)
+            if connection.runner.is_outdated:
+                url = reverse("providers:runner", args=[connection.runner.pk])
+                return SetupStep(f"Upgrade the runner “{connection.runner}”.", url=url)
+            command = build_consent_command("--read-schema", connection.runner, target)
             instruction = f"On the server of “{connection.runner}”, let the runner read the database’s structure."
             return SetupStep(instruction, command)
     return None

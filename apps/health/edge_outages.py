@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
-from urllib.parse import urlsplit
 
 from apps.core.clock import database_now
-from apps.deployments.models import PUBLIC_URL_SOURCE, Environment, list_crashing_processes
+from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.deployments.services import find_probe_route
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import ProbeRound, VerificationSample
@@ -17,7 +16,6 @@ from apps.health.probes import probe_paths
 from apps.health.samples import build_round, find_last_change
 from apps.health.window import Window
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES
-from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
 RECOVERY_PERIOD = timedelta(minutes=10)  # metrics and user reports outlast the outage
 
@@ -30,17 +28,6 @@ def check_edge(environment: Environment) -> None:
     probe_round = build_round(environment, results, database_now(), version="")
     if probe_round.edge_failure in POSSIBLE_EDGE_OUTAGES:
         probe_round.save()
-
-
-def describe_runner_doubt(environment: Environment) -> str:
-    """Return a doubt if an older runner's failures may be certificate errors, or "". Call it outside a transaction."""
-    route = find_probe_route(environment) if urlsplit(environment.public_url).scheme == "https" else None
-    if route is None or route.reports_edge_failures or list_crashing_processes(environment, database_now()):
-        return ""
-    failures = [result.chain.final for result in probe_paths(environment, route) if result.failed]
-    if not failures or any(failure.response or not failure.via_runner for failure in failures):
-        return ""
-    return f"This runner cannot tell a bad certificate from a crash, so check the certificate. {UPGRADE_INSTRUCTION}"
 
 
 def find_standing_cause(environment: Environment, live_since: datetime | None, until: datetime) -> str:

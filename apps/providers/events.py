@@ -40,6 +40,10 @@ RUNNER_ENROLLED = register_event_kind("runner.enrolled", "The runner “{name}�
 RUNNER_REVOKED = register_event_kind("runner.revoked", "{actor} revoked the runner “{name}”.")
 RUNNER_DISCONNECTED = register_event_kind("runner.disconnected", "The runner “{name}” is offline.")
 RUNNER_RECONNECTED = register_event_kind("runner.reconnected", "The runner “{name}” is online again.")
+RUNNER_OUTDATED = register_event_kind(
+    "runner.found_outdated", "The runner “{name}” had version {version}, below the minimum of {minimum}."
+)
+RUNNER_UPGRADED = register_event_kind("runner.upgraded", "The runner “{name}” was upgraded to version {version}.")
 RUNNER_INVENTORY_CHANGED = register_event_kind(
     "runner.inventory_changed", "The runner “{name}” reported a new configuration.", verbose=True
 )

@@ -9,6 +9,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+from rollback_portal.distribution import MIN_SUPPORTED_VERSION, is_older
 
 RUNNER_OFFLINE_AFTER = timedelta(seconds=45)
 
@@ -28,7 +29,7 @@ class EncryptedRow(OrganisationRow):
 
 
 class RunnerState(models.TextChoices):
-    """Whether a runner can take jobs. Derived from its timestamps."""
+    """Whether a runner is connected. Derived from its timestamps."""
 
     PENDING = "pending", "Not enrolled"
     ONLINE = "online", "Online"
@@ -61,6 +62,7 @@ class Runner(OrganisationRow):
     revoked_at = models.DateTimeField(null=True)
     outage_noticed_at = models.DateTimeField(null=True)  # both are cleared when it reconnects
     outage_reported_at = models.DateTimeField(null=True)
+    outdated_reported_at = models.DateTimeField(null=True)  # cleared when it is upgraded
 
     class Meta:
         constraints = [
@@ -85,6 +87,16 @@ class Runner(OrganisationRow):
     def state(self) -> RunnerState:
         """The current state, by this machine's clock."""
         return self.get_state(timezone.now())
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether it last reported a version below the minimum. It may then poll and send results, but gets no job."""
+        return not self.revoked_at and bool(self.version) and is_older(self.version, MIN_SUPPORTED_VERSION)
+
+    @property
+    def is_available(self) -> bool:
+        """Whether it can take jobs now."""
+        return self.state == RunnerState.ONLINE and not self.is_outdated
 
     def get_state(self, now: datetime) -> RunnerState:
         """Return the state at the given time."""

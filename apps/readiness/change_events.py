@@ -104,6 +104,8 @@ CONFIGURATION_EVENTS = (
     provider_events.RUNNER_REVOKED,
     provider_events.RUNNER_DISCONNECTED,
     provider_events.RUNNER_RECONNECTED,
+    provider_events.RUNNER_OUTDATED,
+    provider_events.RUNNER_UPGRADED,
     provider_events.RUNNER_INVENTORY_CHANGED,
     playbook_events.PUBLISHED,
     playbook_events.SHIPPED,

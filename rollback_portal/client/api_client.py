@@ -18,7 +18,7 @@ from typing import Any
 from urllib.parse import quote, unquote, urlencode, urlsplit
 
 from rollback_portal.client.resources import Event
-from rollback_portal.distribution import VERSION, format_command
+from rollback_portal.distribution import VERSION, VERSION_HEADER, format_command, is_older
 
 REQUEST_TIMEOUT_SECONDS = 60.0  # a proposal queries the providers first
 STREAM_TIMEOUT_SECONDS = 12.0  # the server sends a heartbeat every 4 s
@@ -71,6 +71,7 @@ class PortalClient:
     def __init__(self, url: str, token: str) -> None:
         self.url = url.rstrip("/").removesuffix("/api/v1")
         self._token = token
+        self._has_warned_of_version = False
         self.timeout_seconds = REQUEST_TIMEOUT_SECONDS
         self._opener = urllib.request.build_opener(_NoRedirectHandler)
 
@@ -177,11 +178,19 @@ class PortalClient:
             if warning := unquote(response.headers.get(WARNING_HEADER, "")):
                 print("Warning:", "".join(filter(str.isprintable, warning)), file=sys.stderr)
             try:
-                return json.load(response)
+                document = json.load(response)
             except (OSError, http.client.HTTPException, ValueError):
                 raise UnavailableError(
                     f"Unexpected response from {self.url}. Check that PORTAL_URL points to a Rollback Portal server."
                 ) from None
+        if not self._has_warned_of_version and is_older(response.headers.get(VERSION_HEADER, ""), VERSION):
+            self._has_warned_of_version = True
+            print(
+                f"Warning: This CLI ({VERSION}) is newer than the portal, which is not supported. Download the "
+                f"portal's own from {self.url}/rollback-portal.pyz.",
+                file=sys.stderr,
+            )
+        return document
 
     def _build_request(
         self, method: str, path: str, headers: dict[str, str], data: bytes | None = None

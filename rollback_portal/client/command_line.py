@@ -317,7 +317,9 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser, un
     )
     undo.add_argument("rollback", metavar="RB-7", help="the rollback to undo")
     for parser in (propose, undo):
-        parser.add_argument("--why", metavar="TEXT", help="your reason for the request, which approvers see")
+        parser.add_argument(
+            "--why", metavar="TEXT", default="", help="your reason for the request, which approvers see"
+        )
     for parser in (propose, approve, undo):
         parser.add_argument(
             "--accept",

@@ -11,9 +11,9 @@ MAX_LISTED_CHANGES = 10  # per direction
 
 
 def format_effects(run: Rollback | GroupMember) -> str:
-    """Return what the run does, or "" if its target names it: a release switch, or any run of an older portal."""
-    effects = run.get("planned_effects")
-    if effects is None or (effects and effects[0]["kind"] == "release"):
+    """Return what the run does, or "" if its target names it, as for a release switch."""
+    effects = run["planned_effects"]
+    if effects and effects[0]["kind"] == "release":
         return ""
     main_effects = [effect for effect in effects if effect["kind"] != "other"] or effects
     return ". ".join(effect["summary"] for effect in main_effects) or "Make no changes"
@@ -70,8 +70,8 @@ def iter_plan_lines(rollback: Rollback) -> Iterator[str]:
 
 
 def iter_next_action_lines(rollback: Rollback) -> Iterator[str]:
-    """Yield what deploying, changing a secret and scaling up do after the rollback. Older portals report nothing."""
-    for note in rollback.get("next_actions", ()):
+    """Yield what deploying, changing a secret and scaling up do after the rollback."""
+    for note in rollback["next_actions"]:
         symbol = "!" if note["is_warning"] else "-"
         yield f"{symbol}   {sanitise(note['text'])}"
 

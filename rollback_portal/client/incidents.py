@@ -65,7 +65,7 @@ def format_incidents(incidents: list[Incident]) -> str:
 def _format_location(incident: Incident) -> str:
     """Return the primary environment, followed by the number of other affected environments, if any."""
     primary = f"{incident['service']} {incident['environment']}"
-    additional_count = len(incident.get("environments", [])) - 1  # older servers omit the field
+    additional_count = len(incident["environments"]) - 1
     return f"{primary} +{additional_count}" if additional_count > 0 else primary
 
 

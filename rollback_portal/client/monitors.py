@@ -41,11 +41,11 @@ def format_request(monitor: dict[str, Any]) -> str:
     note = f"A failed verification does not start it. {blocker} " if blocker else ""
     subject = f"{monitor['playbook']} in {monitor['service']} {monitor['environment']}"
     details = f"Triggers: {'; '.join(causes) or 'none'}. {note}"
-    if monitor.get("starts_automatically"):  # older portals do not send it
+    if monitor["starts_automatically"]:
         details += "It starts automatically, unless planning finds a risk such as a schema change. "
-    elif monitor.get("start_blocker") and monitor["pre_approval"]["state"] == "armed":
+    elif monitor["start_blocker"] and monitor["pre_approval"]["state"] == "armed":
         details += f"It may not start automatically. {monitor['start_blocker']} "
-    if monitor["pre_approval"].get("renewal_request"):  # older portals do not send it
+    if monitor["pre_approval"]["renewal_request"]:
         return sanitise(f"Renewal requested for {subject}. {details}Approvers: {format_command('portal approve')}.")
     if monitor["pre_approval"]["state"] == "armed":
         return sanitise(f"Pre-approved {subject}. {details}It applies while you work alone with break-glass enabled.")

@@ -36,7 +36,7 @@ class Check(TypedDict):
     state: str
     message: str
     fix: Fix | None
-    notes: list[Note]  # older portals omit it
+    notes: list[Note]
 
 
 class ResponseWarning(TypedDict):
@@ -47,9 +47,6 @@ class ResponseWarning(TypedDict):
 class Decision(TypedDict):
     title: str
     details: str
-    action: str
-    explanation: str
-    run_id: str | None
 
 
 class Target(TypedDict):
@@ -77,13 +74,13 @@ class Readiness(TypedDict):
     state: str
     checked_at: str | None
     checks: list[Check]
-    worst_problem: Check | None  # older portals omit it
+    worst_problem: Check | None
     unknown_reason: UnknownReason | None
     recheck_pending: bool
-    warnings: list[ResponseWarning]  # older portals omit it
-    decision: Decision | None  # older portals omit it
-    next_step: NextStep | None  # older portals omit it
-    decision_status: str | None  # older portals omit it
+    warnings: list[ResponseWarning]
+    decision: Decision | None
+    next_step: NextStep | None
+    decision_status: str | None
 
 
 @final
@@ -156,28 +153,22 @@ def _format_report(report: Readiness) -> str:
         lines.append(report["unknown_reason"]["message"])
     elif report["recheck_pending"]:
         lines.append("The environment may have changed since then, and a new check is queued.")
-    for check in sorted(report["checks"], key=lambda check: check != report.get("worst_problem")):  # the worst first
+    for check in sorted(report["checks"], key=lambda check: check != report["worst_problem"]):  # the worst first
         leading_columns = f"  {_format_state(check):<9}  {check['name']:<11}  "
         lines.append(f"{leading_columns}{check['message']}")
         indent = " " * 26  # the width of the leading columns
-        lines += [f"{indent}{note['message']}" for note in check.get("notes", [])]
+        lines += [f"{indent}{note['message']}" for note in check["notes"]]
         if fix := check["fix"]:
             lines.append(f"{indent}Fix: {fix['instruction']} {fix['url']}")
-    for warning in report.get("warnings", []):
+    for warning in report["warnings"]:
         lines += [f"Warning: {warning['message']}", f"  Fix: {warning['fix']['instruction']} {warning['fix']['url']}"]
-    if decision := report.get("decision"):
+    if decision := report["decision"]:
         lines.append(f"Problem: {decision['title']}. {decision['details']}")
-    elif report.get("decision_status") == "overdue":
+    elif report["decision_status"] == "overdue":
         lines.append("Warning: the evaluation of its health is overdue. Check that a worker is running.")
-    if next_step := report.get("next_step") or (decision and _convert_decision(decision)):
+    if next_step := report["next_step"]:
         lines += _iter_next_step_lines(next_step)
     return "\n".join(lines)
-
-
-def _convert_decision(decision: Decision) -> NextStep:
-    """Return the next step of an older portal."""
-    advice = "undo" if decision["action"] == "offer_undo" else ""
-    return NextStep(advice=advice, explanation=decision["explanation"], run_id=decision["run_id"], target=None)
 
 
 def _iter_next_step_lines(next_step: NextStep) -> Iterator[str]:

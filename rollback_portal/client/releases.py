@@ -6,7 +6,7 @@ import os
 import sys
 import time
 from argparse import Namespace
-from typing import NotRequired, TypedDict
+from typing import TypedDict
 
 from rollback_portal.client import lookup, outage_policy
 from rollback_portal.client.api_client import RETRY_DELAYS_SECONDS, PortalClient, RejectedError, UnavailableError
@@ -30,8 +30,8 @@ GateVerdict = TypedDict(
     {
         "pass": bool,
         "reasons": list[str],
-        "warnings": NotRequired[list[str]],
-        "release": NotRequired[Release | None],
+        "warnings": list[str],
+        "release": Release | None,
         "service": str,
         "environment": str,
         "version": str,
@@ -68,7 +68,7 @@ def _request_verdict(portal: PortalClient, args: Namespace) -> GateVerdict:
         for note in _list_notes(verdict):
             print(sanitise(note), file=sys.stderr)
         if os.environ.get("GITHUB_ACTIONS") == "true":
-            _annotate_workflow_run(verdict.get("warnings", []))
+            _annotate_workflow_run(verdict["warnings"])
     return {**verdict, "service": service, "environment": environment, "version": args.version}
 
 
@@ -81,9 +81,9 @@ def _annotate_workflow_run(warnings: list[str]) -> None:
 
 
 def _list_notes(verdict: GateVerdict) -> list[str]:
-    """Return lines that name the checked release and list the warnings. Older portals report neither."""
-    warnings = [f"Warning: {warning}" for warning in verdict.get("warnings", [])]
-    release = verdict.get("release")
+    """Return lines that name the checked release and list the warnings."""
+    warnings = [f"Warning: {warning}" for warning in verdict["warnings"]]
+    release = verdict["release"]
     if not release:
         return warnings
     identity = release["version"]

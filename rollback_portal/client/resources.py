@@ -1,4 +1,4 @@
-"""The fields of the API's responses that the client reads. `NotRequired` marks those that older portals omit."""
+"""The fields of the API's responses that the client reads."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Incident(TypedDict):
     state: str
     service: str
     environment: str
-    environments: NotRequired[list[AffectedEnvironment]]
+    environments: list[AffectedEnvironment]
     started_at: str | None
     declared_at: str
     resolved_at: str | None
@@ -61,8 +61,8 @@ class Approvals(TypedDict):
     given: list[Vote]
     due_at: str | None
     expires_at: str
-    via_assistant: NotRequired[bool]
-    is_automatic: NotRequired[bool]
+    via_assistant: bool
+    is_automatic: bool
 
 
 class Approvable(TypedDict):
@@ -72,9 +72,9 @@ class Approvable(TypedDict):
     state: str
     plan_hash: str
     requester: str
-    request_reason: NotRequired[str]
+    request_reason: str
     losses: list[str]
-    risks: NotRequired[list[str]]
+    risks: list[str]
     confirm: str
     html_url: str
 
@@ -89,8 +89,8 @@ class ApprovalRequest(Approvable, Approvals):
     kind: str
     title: str
     requested_at: str
-    facts: NotRequired[list[Fact]]
-    facts_complete: NotRequired[bool]
+    facts: list[Fact]
+    facts_complete: bool
 
 
 class CodeChange(TypedDict):
@@ -147,9 +147,9 @@ class Step(TypedDict):
     name: str
     state: str
     message: str
-    instructions: NotRequired[str]
-    expected_result: NotRequired[str]
-    unavailable_reason: NotRequired[str]
+    instructions: str
+    expected_result: str
+    unavailable_reason: str
 
 
 class FailureOption(TypedDict):
@@ -160,7 +160,7 @@ class FailureOption(TypedDict):
 class FailureSummary(TypedDict):
     lines: list[str]
     options: list[FailureOption]
-    manual_procedure: NotRequired[str]
+    manual_procedure: str
     connection_url: str | None
     html_url: str
 
@@ -200,7 +200,7 @@ class Effect(TypedDict):
 
 
 class UndoOffer(TypedDict):
-    accepted_risks: NotRequired[list[str]]  # since 0.11.0
+    accepted_risks: list[str]
     description: str
     unavailable_reason: str
     run: str | None
@@ -209,36 +209,36 @@ class UndoOffer(TypedDict):
 class Outcome(TypedDict):
     verdict: str
     reason: str
-    target_recovered: NotRequired[bool]  # since 0.11.0
+    target_recovered: bool
     undo: UndoOffer | None
 
 
 class Rollback(Approvable):
-    outdated: NotRequired[bool]
+    outdated: bool
     reference: str
     kind: str
     reason: str
     pause_requested: bool
     incident: str
     service: str
-    service_name: NotRequired[str]
+    service_name: str
     environment: str
     target: Versioned
-    planned_effects: NotRequired[list[Effect]]
-    effect_results: NotRequired[list[Effect]]
-    configuration_only: NotRequired[bool]
+    planned_effects: list[Effect]
+    effect_results: list[Effect]
+    configuration_only: bool
     approvals: Approvals
     steps: list[Step]
-    findings: NotRequired[list[Finding]]
-    recent_changes: NotRequired[RecentChanges | None]
-    next_actions: NotRequired[list[NextAction]]
-    group: NotRequired[Membership | None]
-    schema: NotRequired[SchemaVerdict | None]
-    target_trial: NotRequired[TargetTrial | None]
-    code_changes: NotRequired[CodeChanges | None]
-    dependent_services: NotRequired[list[DependentService]]
-    failure_summary: NotRequired[FailureSummary | None]
-    outcome: NotRequired[Outcome | None]
+    findings: list[Finding]
+    recent_changes: RecentChanges | None
+    next_actions: list[NextAction]
+    group: Membership | None
+    schema: SchemaVerdict | None
+    target_trial: TargetTrial | None
+    code_changes: CodeChanges | None
+    dependent_services: list[DependentService]
+    failure_summary: FailureSummary | None
+    outcome: Outcome | None
 
 
 class GroupMember(TypedDict):
@@ -248,7 +248,7 @@ class GroupMember(TypedDict):
     service: str
     environment: str
     target: Versioned
-    planned_effects: NotRequired[list[Effect]]
+    planned_effects: list[Effect]
     serving: LiveRelease | None
 
 
@@ -265,7 +265,7 @@ class GroupApprovals(TypedDict):
 
 @final
 class RollbackGroup(Approvable):
-    outdated: NotRequired[bool]
+    outdated: bool
     reference: str
     title: str
     reason: str
@@ -286,10 +286,10 @@ class Migration(TypedDict):
 
 class Deployment(Versioned):
     reference: str
-    aliases: NotRequired[list[str]]
-    confirmed: NotRequired[bool | None]
-    blocked_reason: NotRequired[str]
-    changed_variables: NotRequired[list[str]]
-    losses: NotRequired[list[str]]
+    aliases: list[str]
+    confirmed: bool | None
+    blocked_reason: str
+    changed_variables: list[str]
+    losses: list[str]
     good: bool | None
     migrations: list[Migration]

@@ -65,7 +65,7 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
     if args.stage and args.skip_hooks:
         raise UsageError("--skip-hooks cannot be combined with --stage. Propose that environment's rollback alone.")
     if args.stage:
-        group_body = {"stages": groups.build_stages(args, inputs), **_build_reason_field(args)}
+        group_body = {"stages": groups.build_stages(args, inputs), "request_reason": args.why}
         group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", group_body)
         return group
     location = {"service": args.service, "environment": args.environment}
@@ -80,20 +80,17 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
         "target": args.target,
         "reason": args.reason,
         "inputs": inputs,
-        **_build_reason_field(args),
-        **({"repair_schema": True} if args.repair_schema else {}),  # older portals reject the field
-        **({"skip_hooks": True} if args.skip_hooks else {}),
+        "request_reason": args.why,
+        "repair_schema": args.repair_schema,
+        "skip_hooks": args.skip_hooks,
     }
     path = f"/incidents/{incident['id']}/rollbacks"
     try:
         rollback = _post_proposal(portal, path, body, args)
     except RejectedError as error:
-        if error.code == "playbook_required":
-            body["playbook"] = _choose_candidate(error)
-        elif len(recommended) == 1 and error.problem.get("field") == "playbook":  # older servers require a playbook
-            body["playbook"] = recommended[0]["playbook"]
-        else:
+        if error.code != "playbook_required":
             raise
+        body["playbook"] = _choose_candidate(error)
         rollback = _post_proposal(portal, path, body, args)
     return rollback
 
@@ -104,13 +101,9 @@ def undo(portal: PortalClient, args: Namespace) -> Rollback:
     if groups.is_group(rollback):
         raise UsageError("Each environment is undone separately. Specify one of the runs, such as: undo RB-7.")
     proposal: Rollback = _post_with_acceptance(
-        portal, f"/rollbacks/{rollback['id']}/undo", _build_reason_field(args), args
+        portal, f"/rollbacks/{rollback['id']}/undo", {"request_reason": args.why}, args
     )
     return proposal
-
-
-def _build_reason_field(args: Namespace) -> dict[str, str]:
-    return {"request_reason": args.why} if args.why else {}  # older portals reject the field
 
 
 def _post_proposal(portal: PortalClient, path: str, body: Mapping[str, object], args: Namespace) -> Rollback:
@@ -197,7 +190,7 @@ def _is_about_target(finding: Finding) -> bool:
 
 def format_title(rollback: Rollback) -> str:
     verb = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
-    service_name = rollback.get("service_name", rollback["service"])  # older servers send only the slug
+    service_name = rollback["service_name"]
     location = f"{service_name} {rollback['environment']}"
     if effects := format_effects(rollback):
         return sanitise(f"{rollback['reference']}  {effects} on {location}")
@@ -279,7 +272,7 @@ def _load_review(portal: PortalClient, reference: str | None) -> Review:
         approval_request = _choose_request(portal)
         reference = _find_rollback_id(portal, approval_request)
         if reference is None:  # no rollback matches, so vote on the request itself
-            if not approval_request.get("facts_complete", True):  # older portals do not report it
+            if not approval_request["facts_complete"]:
                 url = approval_request["html_url"]
                 raise UsageError(f"This request can be read in full only in the portal. Decide on it there: {url}")
             path = f"/approvals/{approval_request['id']}/votes"
@@ -396,7 +389,7 @@ def _prompt_for_acceptance(rejection: RejectedError, args: Namespace) -> dict[st
     problem = rejection.problem
     statements = problem.get("required", [])  # the data loss and risks to accept
     slug = problem.get("confirm", "")  # empty unless the user must type it
-    service_name = problem.get("service_name", slug)  # older portals accept only the slug
+    service_name = problem.get("service_name", slug)
     needs_service_name = bool(slug) and args.confirm.casefold() not in (slug.casefold(), service_name.casefold())
     if not is_interactive():
         options = [f"--accept {shlex.quote(statement)}" for statement in statements]

@@ -31,7 +31,7 @@ EXIT_CODE_BY_STATE = {
 class Assessment(TypedDict):
     state: str
     reason: str
-    coverage: NotRequired[str]  # of a pass; older portals do not send it
+    coverage: NotRequired[str]  # of a pass
 
 
 class VerificationResult(TypedDict):

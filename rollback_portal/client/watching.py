@@ -167,7 +167,7 @@ def run_lines(run: Rollback) -> list[str]:
 
 
 def list_instruction_lines(run: Rollback) -> list[str]:
-    """Return the instructions of the manual step for which the run is waiting. Older portals report none."""
+    """Return the instructions of the manual step for which the run is waiting."""
     for step in run["steps"]:
         if step["state"] == "running" and (instructions := step.get("instructions")):
             heading = f"Instructions for step {step['position']} of {run['reference']}: {step['name']}"

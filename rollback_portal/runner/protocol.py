@@ -15,7 +15,7 @@ MAX_JOB_SECONDS = 3600.0
 AFTER_SWITCH_OUTPUT_KEY = "after_switch_output"  # in a result's data; only users who may propose can read it
 AFTER_SWITCH_MASKED_KEY = "after_switch_output_masked"  # runners up to 0.11.0 do not mask the project's variables
 AFTER_SWITCH_WITHHELD_KEY = "after_switch_output_withheld"  # why the runner could not mask the output
-READ_LOGS_KEY = "read_logs"  # the consent, in a Compose table and its description; older runners do not report it
+READ_LOGS_KEY = "read_logs"  # the consent, in a Compose table and its description
 LOGS_OPERATION = "logs"
 LOGS_TIMEOUT_SECONDS = 15.0  # a browser waits 20 seconds for the page
 MAX_LOG_CONTAINERS, MAX_LOG_LINES, MAX_LOG_LINE_LENGTH = 10, 200, 2000
@@ -48,20 +48,6 @@ class ComposeDeployMode(StrEnum):
     BUILD = "build"  # `up --build`
     ALWAYS_BUILD = "always_build"  # any `up`, because of `pull_policy: build`
     HELD = "held"  # nothing, until the hold is lifted
-
-
-class ComposeFeature(StrEnum):
-    """What not every runner can do. A Compose target's description lists these as `features`."""
-
-    SERVICE_ROLES = "service_roles"
-    BLOCKED_IMAGES = "blocked_images"
-    CONFIGURATION = "configuration"
-    ROLLOUTS = "rollouts"
-    CATALOGUES = "catalogues"
-    DEFINITIONS = "definitions"
-    HOOKS = "hooks"
-    HELD_JOBS = "held_jobs"
-    AFTER_SWITCH_FILES = "after_switch_files"
 
 
 @dataclass(frozen=True)

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol
 
+from rollback_portal.distribution import VERSION, is_older
 from rollback_portal.runner.protocol import (
     AFTER_SWITCH_OUTPUT_KEY,
     MAX_JOB_SECONDS,
     PROTOCOL_VERSION,
     AfterSwitchSummary,
     ComposeDeployMode,
-    ComposeFeature,
     Job,
     JobEnvelope,
     JobKind,
@@ -28,7 +28,6 @@ __all__ = [
     "PROTOCOL_VERSION",
     "AfterSwitchSummary",
     "ComposeDeployMode",
-    "ComposeFeature",
     "Job",
     "JobAttempt",
     "JobEnvelope",
@@ -53,6 +52,11 @@ class RunnerStatus:
     unavailable_reason: str = ""
     last_seen_at: datetime | None = None
     inventory: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    version: str = VERSION
+
+    def is_older_than(self, version: str) -> bool:
+        """Return whether the runner lacks what that version added."""
+        return is_older(self.version, version)
 
 
 class JobProgress(Protocol):

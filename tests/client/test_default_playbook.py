@@ -14,7 +14,6 @@ from apps.playbooks.shipped import PLAYBOOKS_DIR
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import command_line, terminal
-from rollback_portal.client.api_client import PortalClient
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
@@ -104,20 +103,5 @@ def test_destructive_playbook_must_be_named(scenario: Any, run_cli: RunCli, addi
 def test_built_in_playbook_is_a_safe_default(scenario: Any, run_cli: RunCli) -> None:
     PersonFactory(organisation=scenario.rae.organisation, roles=["technical-lead"])
     scenario.publish((PLAYBOOKS_DIR / "instant-rollback.yaml").read_text().replace("instant-rollback", "copy"))
-    code, _, stderr = run_cli(scenario.rae, "propose")
-    assert code == command_line.EXIT_OK, stderr
-
-
-def test_older_portal_is_sent_the_recommended_playbook(
-    scenario: Any, run_cli: RunCli, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    original_post = PortalClient.post
-
-    def post(client: PortalClient, path: str, body: dict[str, Any]) -> Any:
-        playbook = body["playbook"] or []  # fails validation, as null does in an older portal
-        return original_post(client, path, {**body, "playbook": playbook})
-
-    monkeypatch.setattr(PortalClient, "post", post)
-    scenario.publish(ONLY_HOSTING)
     code, _, stderr = run_cli(scenario.rae, "propose")
     assert code == command_line.EXIT_OK, stderr

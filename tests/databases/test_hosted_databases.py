@@ -145,14 +145,14 @@ def test_each_database_has_its_own_snapshots(project, django_assert_num_queries)
     assert SchemaSource.objects.get().hosted_name == MAIN
 
 
-def test_older_runner_or_invalid_offer_is_never_due(project):
+def test_invalid_offer_is_never_due(project):
     target = project.release("v1")
     project.release("v2")
     for description in ({"databases": [MAIN]}, {"databases": MAIN}, {"databases": None}, {}):
         project.report(**description)
         assert not schedule.get_changed_bindings().exists()
         assert list_databases(project.environment.pk) == []
-    assert reverse("runner_zipapp") in project.get_fix(target).command
+    assert project.get_fix(target).command.endswith("install --read-schema")
 
 
 def test_failed_read_shows_the_runners_remedy_and_is_no_outage(project):

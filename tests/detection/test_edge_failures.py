@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 from datetime import timedelta
-from unittest.mock import Mock
 
 import pytest
 from django.core import mail
@@ -13,13 +12,11 @@ from apps.deployments.models import Environment
 from apps.detection.monitors.measurement import FAILED_CHECKS_SIGNAL
 from apps.detection.response.cases import TriggerCase
 from apps.detection.response.state import Evidence
-from apps.health.edge_outages import describe_runner_doubt
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.playbooks.definition import Trigger
 from apps.rollbacks.models import Rollback
 from apps.status_pages.updates.fact_check import validate_text
-from rollback_portal.runner.targets.probes import ProbeOutcome
 from tests.checks.support.probing import probe_environment
 from tests.checks.support.tls_site import tls_site
 from tests.communications.fixtures import lost_signal
@@ -62,18 +59,6 @@ def test_rollback_waits_for_approval_during_a_dns_failure(calm_scenario, watch, 
     file_reports(calm_scenario)
     poll_watch_now(watch)
     assert Rollback.objects.get().state == "awaiting_approval"
-
-
-def test_rollback_waits_if_an_older_runner_gets_no_response(calm_scenario, watch, environment, monkeypatch):
-    route = Mock(reports_edge_failures=False, send=lambda requests, _: [ProbeOutcome(None, "No.")] * len(requests))
-    monkeypatch.setattr("apps.health.edge_outages.find_probe_route", lambda _: route)
-    file_reports(calm_scenario)
-    poll_watch_now(watch)
-    assert Rollback.objects.get().state == "awaiting_approval"
-    assert describe_runner_doubt(environment)
-
-    route.reports_edge_failures = True
-    assert not describe_runner_doubt(environment)
 
 
 def test_update_cannot_claim_recovery_until_the_renewal(calm_scenario, watch, environment, tls_site):

@@ -21,16 +21,14 @@ def application(monkeypatch):
         yield server
 
 
-@pytest.fixture(params=["portal", "runner", "outdated runner"])
+@pytest.fixture(params=["portal", "runner"])
 def check(request, application, monkeypatch):
     route = None
     if request.param != "portal":
         monkeypatch.setenv("OUTBOUND_ALLOW", "")
         prober = Prober({"script.shop": application.url})
         monkeypatch.setattr("apps.providers.runners.probe_route.DatabaseChannel", lambda *args, **kwargs: prober)
-        route = ProbeRoute(
-            Mock(), "script.shop", application.url, True, True, supports_options=request.param == "runner"
-        )
+        route = ProbeRoute(Mock(runner=None), "script.shop", application.url, is_reported=True)
     return lambda: run_asset_check(Environment(public_url=application.url), route)
 
 

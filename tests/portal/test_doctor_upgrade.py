@@ -79,12 +79,12 @@ def test_built_in_playbooks_need_no_step(scenario, publish):
 
 
 @pytest.mark.parametrize(
-    ("version", "is_reported"), [("0.7.0", True), ("", True), (VERSION, False), ("0.100.0", False)]
+    ("version", "is_reported"), [("0.7.0", True), ("0.11.0", True), ("", True), (VERSION, False), ("0.100.0", True)]
 )
 def test_older_runner_is_reported_unless_revoked(team, version, is_reported):
     Runner.objects.create(organisation=team, name="pending")
     Runner.objects.create(organisation=team, name="web", version=version, enrolled_at=timezone.now())
-    assert ("Upgrade the runner" in read_warnings()) == is_reported
+    assert ("The runner “web”" in read_warnings()) == is_reported
     Runner.objects.update(revoked_at=timezone.now())
     assert read_warnings() == ""
 

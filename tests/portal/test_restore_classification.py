@@ -96,7 +96,7 @@ HARMLESS_KINDS_BY_REASON = {
         postmortem.review_requested postmortem.reviewed postmortem.revised pre_approval.expiry_announced question.asked
         question.asked_again question.overdue question.rung_reached readiness.changed record.exported
         release.left_unverified runner.disconnected runner.inventory_changed runner.late_result_received
-        runner.reconnected subscribers.mailed subscribers.notified
+        runner.found_outdated runner.reconnected runner.upgraded subscribers.mailed subscribers.notified
         update.data_loss_written update.overdue update.posted update.promised
         update.proposed user_report.taken watch.proposed watch.refused watch.waited
         watch.unknown_migrations_announced way.chosen webhook.requeued

@@ -19,6 +19,7 @@ from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.webhooks import lifecycle as webhooks
 from apps.webhooks.models import WebhookEndpoint
+from rollback_portal.distribution import VERSION
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.portal.support.backups import (
     Backup,
@@ -83,7 +84,7 @@ def test_secrets_are_not_kept_so_their_replacement_is_named(admin: Person, colle
     account = ConnectionFactory(organisation=admin.organisation, name="Hosting")
     endpoint = webhooks.create("https://example.com/", ["incident.declared"], by=admin).endpoint
     runner, enrolment_token = runners.create_runner(admin.organisation, by=admin, name="web-1", environments=["shop/*"])
-    runners.enrol(enrolment_token, hostname="old", version="1")
+    runners.enrol(enrolment_token, hostname="old", version=VERSION)
     newer = NewerBackup()
     for person in (newcomer, admin):
         person.user.set_password("a newer password")

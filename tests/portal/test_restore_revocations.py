@@ -63,6 +63,7 @@ from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.models import Event
 from apps.webhooks import lifecycle as webhooks
 from apps.webhooks.models import WebhookEndpoint
+from rollback_portal.distribution import VERSION
 from tests.accounts.factories import PersonFactory, RoleFactory, TokenFactory
 from tests.approvals.support.break_glass import enable_break_glass, end_waiting_period, use_break_glass
 from tests.deployments.factories import EnvironmentFactory
@@ -89,7 +90,7 @@ def create_scim_token(admin: Person) -> tuple:
 
 def create_runner(admin: Person) -> tuple:
     runner, enrolment_token = runners.create_runner(admin.organisation, by=admin, name="web-1", environments=["shop/*"])
-    runners.enrol(enrolment_token, hostname="web-1", version="1")
+    runners.enrol(enrolment_token, hostname="web-1", version=VERSION)
     return runner, "revoked_at", runners.revoke_runner
 
 
@@ -176,7 +177,7 @@ def test_skipping_revives_no_credential_and_lists_the_rest(
 def test_skipping_does_not_reconnect_a_replaced_machine(admin: Person) -> None:
     runner, *_ = create_runner(admin)
     backup = Backup()
-    runners.enrol(runners.renew_enrolment_token(runner, by=admin)[1], hostname="new", version="1")
+    runners.enrol(runners.renew_enrolment_token(runner, by=admin)[1], hostname="new", version=VERSION)
     backup.restore(backup.time)
     assert reload(runner).token_hash is None
 
@@ -346,13 +347,13 @@ def test_secret_under_a_lost_key_is_named_and_not_copied(admin: Person, settings
 
 def test_replaced_runner_machine_loses_access_and_can_be_enrolled_again(admin: Person) -> None:
     runner, token = runners.create_runner(admin.organisation, by=admin, name="web-1", environments=["shop/*"])
-    runners.enrol(token, hostname="old", version="1")
+    runners.enrol(token, hostname="old", version=VERSION)
     backup = Backup()
-    runners.enrol(runners.renew_enrolment_token(runner, by=admin)[1], hostname="new", version="1")
+    runners.enrol(runners.renew_enrolment_token(runner, by=admin)[1], hostname="new", version=VERSION)
     runners.update_runner(runner, by=admin, environments=["shop/staging"])
     assert backup.restore().to_review == []
     assert (reload(runner).token_hash, reload(runner).environments) == (None, ["shop/staging"])
-    runners.enrol(runners.renew_enrolment_token(runner, by=admin)[1], hostname="new", version="1")
+    runners.enrol(runners.renew_enrolment_token(runner, by=admin)[1], hostname="new", version=VERSION)
     assert reload(runner).token_hash
 
 

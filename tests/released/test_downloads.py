@@ -1,4 +1,4 @@
-"""A downloaded runner or CLI never updates itself, so the released ones must work with this version."""
+"""A downloaded runner or CLI never updates itself, so those of the latest release must work with this version."""
 
 from __future__ import annotations
 
@@ -11,10 +11,16 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.released.conftest import LATEST_SNAPSHOT_DIR
 from tests.runners.processes import RunnerProcess
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.parametrize(
+        "release", [LATEST_SNAPSHOT_DIR], ids=[LATEST_SNAPSHOT_DIR.name], indirect=True, scope="session"
+    ),
+]
 
 BAD_RELEASE = "r100"
 # The host keeps its releases in the file `releases`, and the live one in `current`.
@@ -29,8 +35,6 @@ rollback = ["{directory}/switch", "{{release}}"]
 
 @pytest.fixture
 def metadata(release):
-    """The `release.json` of a version that had a runner."""
-    release.require("runner.pyz")
     return release.load("release.json")
 
 

@@ -110,13 +110,6 @@ def test_registration_and_new_image_cause_one_email(scenario, poll):
     assert REASON in email.text
 
 
-def test_older_runner_reports_a_pulled_release(poll):
-    poll(blocked_release="pulled")
-    assert list_blocked_versions() == ["v8"]
-    poll()
-    assert count_new_notices() == 0, "the hold has been lifted"
-
-
 def test_archived_environment_is_not_announced(poll):
     environment = poll(blocked_images="shop:v9")
     environment.archived_at = timezone.now()

@@ -25,7 +25,6 @@ from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_release import set_live
 from apps.releases.tracking.live_sync import apply_host_report, is_report_unchanged
 from apps.timeline.models import Event
-from rollback_portal.sdk.runners import ComposeFeature
 from rollback_portal.sdk.shared import runner_jobs
 from tests.detection.conftest import calm_scenario
 from tests.rollbacks.conftest import Scenario, scenario
@@ -76,7 +75,7 @@ def test_problem_does_not_carry_over_to_the_next_release(scenario: Scenario, mon
 def test_restarts_are_stored_without_audit_events(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
     reference = scenario.bad.reference
     environment = apply_host_report(scenario.environment, build_report(monkeypatch, reference, ""))
-    assert "processes" not in environment.host_report, "an older runner reports none"
+    assert "processes" not in environment.host_report, "a script target reports none"
     event_count, environment.open_pins = Event.objects.count(), []
 
     for restarts in (0, 1, 2):
@@ -95,7 +94,7 @@ def test_workers_are_remembered_until_the_host_reports_none(
 ) -> None:
     reference = scenario.bad.reference
     environment = apply_host_report(scenario.environment, build_report(monkeypatch, reference, ""))
-    assert not environment.has_workers, "an older runner reports none"
+    assert not environment.has_workers, "a script target reports none"
 
     for workers, has_workers in ((["jobs"], True), (None, True), ([], False)):
         report = build_report(monkeypatch, reference, "", workers=workers)
@@ -115,18 +114,6 @@ def test_dependencies_are_stored_while_the_runner_reports_them(
     assert (environment.host_report["dependencies"], environment.live_problem) == (dependencies, "")
     environment = apply_host_report(environment, build_report(monkeypatch, scenario.bad.reference, ""))
     assert "dependencies" not in environment.host_report
-
-
-@pytest.mark.parametrize(
-    ("description", "is_outdated"), [({}, True), ({"features": 1}, True), ({"features": list(ComposeFeature)}, False)]
-)
-def test_connection_check_reports_a_runner_that_lacks_features(
-    monkeypatch: pytest.MonkeyPatch, description: dict[str, object], is_outdated: bool
-) -> None:
-    build_report(monkeypatch, "new", "")
-    monkeypatch.setattr(runner_jobs, "describe_target", lambda *_: description)
-    findings = get_provider("compose").check_connection(Mock(settings={"target": "shop"}))
-    assert any(finding.code == "runner-features" for finding in findings) is is_outdated
 
 
 def test_crashing_process_is_unhealthy_while_the_report_is_current(
@@ -180,7 +167,7 @@ def test_release_that_has_not_started_can_be_rolled_back(
         ({"is_starting": True, "is_switching": False}, "deploying"),
         ({"is_starting": False, "is_switching": True}, "deploying"),
         ({"is_starting": False, "is_switching": False}, "unhealthy"),
-        ({}, "unhealthy"),  # an older runner
+        ({}, "unhealthy"),  # a script target
     ],
 )
 def test_start_or_switch_is_not_a_fault(calm_scenario, monkeypatch, flags, state):

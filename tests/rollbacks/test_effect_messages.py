@@ -55,8 +55,6 @@ def test_every_channel_states_the_effect(scenario: Scenario, monkeypatch, steps,
     response = serialize_rollback(run)
     title_with_target = f"RB-1  Roll back portal production to {run.target.version}"
     assert format_title(response) == (title_with_target if is_release else f"RB-1  {summary} on portal production")
-    del response["planned_effects"]  # as an older portal responds
-    assert format_title(response) == title_with_target
 
     effects = Effects(tuple(replace(effect, outcome=EffectOutcome.DONE) for effect in get_planned_effects(run)))
     monkeypatch.setattr(run_messages, "get_effects", lambda run: effects)

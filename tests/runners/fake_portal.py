@@ -10,6 +10,7 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 from apps.portal.views.client_zipapp import build_archive
+from rollback_portal.distribution import VERSION
 from rollback_portal.runner.protocol import Job, JobEnvelope, JobKind, sign
 from tests.support.servers import LocalThreadingHTTPServer, read_body
 
@@ -34,6 +35,7 @@ class FakePortal(LocalThreadingHTTPServer):
         self.queue, self.faults, self.stop_reason, self.is_granting = [], {}, "", True
         self.requests = {"enrol": [], "poll": [], "start": [], "output": [], "result": [], "local-rollbacks": []}
         self.results, self.text = {}, ""
+        self.version = VERSION
 
     def wait_for(self, predicate):
         with self.changed:
@@ -87,7 +89,7 @@ class FakePortal(LocalThreadingHTTPServer):
             return {"id": RUNNER_ID, "name": "web-1", "token": "runner-token", "signing_key": KEY.hex()}
         if path[-1] == "poll":
             jobs, self.queue = self.queue, []
-            return {"jobs": jobs, "now": time.time()}
+            return {"jobs": jobs, "now": time.time(), "version": self.version}
         if path[-1] == "local-rollbacks":
             return {"recorded": body["id"]}
         if path[-1] == "start":

@@ -10,6 +10,7 @@ from apps.accounts.models import Organisation
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import lifecycle
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.distribution import VERSION
 from tests.providers.factories import ConnectionFactory
 
 INVENTORY = {"script": {"shop": {"title": "Shop", "url": "", "timeout_seconds": 60}}}
@@ -18,7 +19,7 @@ INVENTORY = {"script": {"shop": {"title": "Shop", "url": "", "timeout_seconds": 
 def create_enrolled_runner(organisation: Organisation, name: str = "web-1", *, seconds_ago: float = 0) -> Runner:
     """Return a runner with the script target `shop` that last polled `seconds_ago`."""
     _, token = lifecycle.create_runner(organisation, by=SYSTEM, name=name, environments=["production"])
-    runner, *_ = lifecycle.enrol(token, hostname=f"{name}.internal", version="1.0")
+    runner, *_ = lifecycle.enrol(token, hostname=f"{name}.internal", version=VERSION)
     Runner.objects.filter(pk=runner.pk).update(inventory=INVENTORY)
     set_last_seen(runner, seconds_ago=seconds_ago)
     return runner

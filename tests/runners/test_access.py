@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 
 from apps.providers.models import Runner
+from rollback_portal.distribution import VERSION
 from tests.runners.processes import MODULE_COMMAND, REPOSITORY, RunnerProcess
 from tests.runners.records import set_last_seen
 from tests.runners.team import RunnerTeam
@@ -92,21 +93,20 @@ def test_runner_check_agrees_with_proposals(start_team, server):
     assert team.propose().status_code == 201
 
 
-def test_released_runner_is_unknown_until_it_is_upgraded(start_team, tmp_path):
+def test_released_runner_below_the_minimum_is_not_ready_until_it_is_upgraded(start_team, tmp_path):
     zipapp_path = tmp_path / "runner.pyz"
-    with tarfile.open(REPOSITORY / "tests/released/2b23f70/released.tar.xz") as archive:
+    with tarfile.open(REPOSITORY / "tests/released/bea0013/released.tar.xz") as archive:  # 0.10.0
         member = next(member for member in archive if member.name.endswith("runner.pyz"))
         zipapp_path.write_bytes(archive.extractfile(member).read())
-    team, connection, process = start_team((sys.executable, "-I", str(zipapp_path)))
+    team, _, process = start_team((sys.executable, "-I", str(zipapp_path)))
 
-    [problem] = team.list_problems()
-    assert (problem.state, problem.cause) == ("unknown", f"runner_outdated:{team.runner.pk}")
-    assert team.list_check_errors(connection) == []
-    assert team.propose().status_code == 201
+    assert Runner.objects.get().state == "online"
+    problems = {(problem.state, problem.cause) for problem in team.list_problems()}
+    assert ("not_ready", f"runner_outdated:{team.runner.pk}") in problems
+    assert team.propose().json()["code"] == "runner_outdated"
 
     process.program = MODULE_COMMAND
     process.restart()
-    wait_until(lambda: Runner.objects.filter(inventory__script__shop__checks_access=True).exists(), timeout=30)
+    wait_until(lambda: Runner.objects.filter(version=VERSION).exists(), timeout=30)
     assert team.list_problems(is_requested=False) == []
-    connection.refresh_from_db()
-    assert "runner-access" in [finding["code"] for finding in connection.findings]
+    assert team.propose().status_code == 201

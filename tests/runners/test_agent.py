@@ -5,6 +5,7 @@ import threading
 
 import pytest
 
+from rollback_portal.distribution import VERSION
 from rollback_portal.runner.agent.reporting import MAX_MESSAGE_LENGTH, finalise_result
 from rollback_portal.runner.agent.service import ExitCode
 from rollback_portal.runner.protocol import JobKind, JobResult, JobStatus
@@ -33,6 +34,18 @@ def agent(tmp_path, portal):
     runner.start()
     yield runner
     runner.kill()
+
+
+@pytest.mark.parametrize(("portal_version", "is_reported"), [("", True), ("0.11.0", True), (VERSION, False)])
+def test_runner_warns_if_it_is_newer_than_the_portal(tmp_path, portal, capfd, portal_version, is_reported):
+    portal.version = portal_version
+    runner = RunnerProcess(tmp_path, portal)
+    runner.start()
+    try:
+        portal.wait_for(lambda: len(portal.requests["poll"]) > 1)
+    finally:
+        runner.kill()
+    assert ("newer than the portal" in "".join(capfd.readouterr())) is is_reported
 
 
 def start_waiting_job(portal, agent, prefix=""):

@@ -31,6 +31,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.distribution import VERSION
 from rollback_portal.sdk.contract import AttemptContext, CallProgress
 from rollback_portal.sdk.runners import Job, JobKind, JobResult, JobStatus, RunnerChannel
 from rollback_portal.sdk.shared import runner_hosting
@@ -39,6 +40,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, S
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 from tests.runners.processes import REPOSITORY, RunnerProcess
+from tests.support.clients import make_api_client
 from tests.support.waiting import wait_until
 
 ROLLBACK = Job(JobKind.SCRIPT, "shop", "rollback", {"release": "v1"}, timeout_seconds=60)
@@ -175,6 +177,31 @@ def test_instant_rollback_switches_the_release_after_approval(host, scenario):
     assert Environment.objects.get().live == scenario.good
 
 
+def test_job_that_is_running_when_its_runner_becomes_outdated_finishes(host, monkeypatch):
+    future = host.start_held_rollback()
+    monkeypatch.setattr("apps.providers.models.MIN_SUPPORTED_VERSION", "99.0.0")
+    host.release()
+    assert (future.result(20).status, future.result().exit_code) == (JobStatus.FINISHED, 0)
+    assert (host.roll_back().status, host.runs) == (JobStatus.NOT_STARTED, ["v1"])
+
+
+def test_approved_run_stops_at_an_outdated_runner_and_continues_after_its_upgrade(host, scenario, monkeypatch):
+    rollback = approve_instant_rollback(scenario)
+    with monkeypatch.context() as portal_upgrade:
+        portal_upgrade.setattr("apps.providers.models.MIN_SUPPORTED_VERSION", "99.0.0")
+        scenario.run(rollback)
+        step = rollback.steps.get(position=1)
+        assert (rollback.state, host.runs) == ("needs_operator", [])
+        assert "until it is upgraded" in step.message
+
+    body = {"reason": "The runner was upgraded"}
+    path = f"/api/v1/rollbacks/{rollback.pk}/steps/1/retry"
+    response = make_api_client(scenario.rae).post(path, body, content_type="application/json")
+    assert response.status_code < 300, response.text
+    scenario.run(rollback, until=lambda run: run.state == "succeeded")
+    assert host.runs == ["v1"]
+
+
 def test_freeze_between_queueing_and_start_runs_nothing(host, scenario, monkeypatch, settings):
     rollback, enqueue = approve_instant_rollback(scenario), DatabaseChannel._enqueue
 
@@ -237,7 +264,7 @@ def test_only_one_of_concurrent_enrolments_and_claims_succeeds(portal_url):
 def test_long_polls_outnumber_threads_and_connections_and_end_at_shutdown(portal_url, monkeypatch):
     monkeypatch.setattr(long_polls, "_closing", threading.Event())
     _, token = lifecycle.create_runner(OrganisationFactory(), by=SYSTEM, name="web", environments=["production"])
-    runner, token, _ = lifecycle.enrol(token, hostname="host", version="1")
+    runner, token, _ = lifecycle.enrol(token, hostname="host", version=VERSION)
     with ThreadPoolExecutor(1) as executor:
         polls = executor.submit(post_all, portal_url, "poll", [{"protocol": 1, "wait_seconds": 20}] * 30, token)
         wait_until(lambda: len(listener._callbacks.get((Channel.RUNNER_JOBS, str(runner.pk)), ())) == 30, timeout=30)
@@ -248,7 +275,7 @@ def test_long_polls_outnumber_threads_and_connections_and_end_at_shutdown(portal
 def test_user_who_enrols_another_machine_cannot_accept_it_for_an_approved_run(host, scenario):
     admin = PersonFactory(organisation=scenario.organisation, roles=["admin", "incident-commander"])
     rollback = approve_instant_rollback(scenario)
-    lifecycle.enrol(lifecycle.renew_enrolment_token(host.runner, by=admin)[1], hostname="other", version="1")
+    lifecycle.enrol(lifecycle.renew_enrolment_token(host.runner, by=admin)[1], hostname="other", version=VERSION)
     replacement = find_replacement(rollback, 1)
     assert not replacement.may_accept(admin, rollback)
     assert replacement.may_accept(scenario.ava, rollback)

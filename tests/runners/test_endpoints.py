@@ -23,6 +23,7 @@ from apps.providers.runners import exchange, jobs, late_results, lifecycle
 from apps.providers.views.runner_protocol import MAX_FAILED_ENROLMENTS
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.distribution import VERSION
 from tests.accounts.factories import OrganisationFactory
 from tests.providers.factories import ConnectionFactory
 
@@ -72,7 +73,7 @@ class Agent:
 
 
 def enrol_agent() -> Agent:
-    runner, token, _ = lifecycle.enrol(create_runner()[1], hostname="host", version="1")
+    runner, token, _ = lifecycle.enrol(create_runner()[1], hostname="host", version=VERSION)
     settings = {"target": "shop"}
     connection = ConnectionFactory(
         organisation=runner.organisation, provider="script", settings=settings, runner=runner.pk

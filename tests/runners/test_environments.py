@@ -16,6 +16,7 @@ from apps.providers.connections.credentials import load_config
 from apps.providers.models import Connection, Runner, RunnerJob
 from apps.providers.runners import lifecycle
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.distribution import VERSION
 from rollback_portal.sdk.contract import AttemptContext
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -30,7 +31,7 @@ STATUS = Job(JobKind.SCRIPT, "shop", "status", read_only=True)
 @pytest.fixture
 def runner() -> Runner:
     _, token = lifecycle.create_runner(OrganisationFactory(), by=SYSTEM, name="web-1", environments=["shop/production"])
-    return lifecycle.enrol(token, hostname="host", version="1")[0]
+    return lifecycle.enrol(token, hostname="host", version=VERSION)[0]
 
 
 @pytest.fixture

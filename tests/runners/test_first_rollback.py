@@ -158,6 +158,6 @@ def test_compose_declares_each_next_action(deploy_mode, deployment, restart):
     }
 
 
-def test_next_actions_are_not_guessed_for_scripts_or_an_older_runner():
+def test_next_actions_are_not_guessed_for_scripts_or_a_refused_rollback():
     assert get_provider("compose").list_next_actions({}) == ()
     assert {consequence.effect for consequence in get_provider("script").list_next_actions({})} == {Effect.UNKNOWN}

@@ -63,7 +63,7 @@ def collect_reports(agent):
     return agent.portal.requests["local-rollbacks"]
 
 
-def test_entry_survives_an_older_portal_and_is_not_sent_again_once_acknowledged(agent):
+def test_entry_survives_a_failed_report_and_is_not_sent_again_once_acknowledged(agent):
     agent.kill()
     agent.portal.set_faults(**{"local-rollbacks": 404})
     agent.set_script('echo "password $PASSWORD"')

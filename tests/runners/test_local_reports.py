@@ -23,6 +23,7 @@ from apps.releases.tracking.live_sync import apply_host_report
 from apps.releases.verdicts import get_verdict
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.distribution import VERSION
 from rollback_portal.runner.protocol import STANDARD_INSTALLATION
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -69,7 +70,7 @@ class Shop:
 @pytest.fixture
 def shop(db):
     team = RunnerTeam.create("", "shop")
-    _, token, _ = lifecycle.enrol(team.variables["RUNNER_ENROLMENT_TOKEN"], hostname="web-1.internal", version="1")
+    _, token, _ = lifecycle.enrol(team.variables["RUNNER_ENROLMENT_TOKEN"], hostname="web-1.internal", version=VERSION)
     team.connect("script")
     return Shop(Environment.objects.get(), token)
 
@@ -119,7 +120,7 @@ def test_report_does_not_reach_an_environment_that_the_runner_may_not_use(shop):
 def test_report_does_not_reach_another_runners_environment(shop):
     organisation = shop.environment.organisation
     _, token = lifecycle.create_runner(organisation, by=SYSTEM, name="web-2", environments=["production"])
-    _, shop.token, _ = lifecycle.enrol(token, hostname="web-2", version="1")
+    _, shop.token, _ = lifecycle.enrol(token, hostname="web-2", version=VERSION)
     shop.report()
     assert (get_event().subject_kind, shop.list_blocked()) == ("runner", [])
 

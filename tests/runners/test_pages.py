@@ -17,6 +17,7 @@ from apps.accounts.models import Person
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import installation, lifecycle
+from rollback_portal.distribution import VERSION
 from rollback_portal.runner.config.loading import load_configuration
 from rollback_portal.runner.protocol import JobKind
 from tests.accounts.factories import PersonFactory
@@ -47,7 +48,7 @@ def test_added_runner_shows_its_token_once_and_then_that_it_connected(browser: C
     status_url = re.search(r'hx-get="(/runners/[^"]+)"', response.text)[1].replace("&amp;", "&")
     assert not browser.get(status_url).context["is_connected"]
 
-    lifecycle.enrol(token, hostname=MARKUP, version="1.0")
+    lifecycle.enrol(token, hostname=MARKUP, version=VERSION)
     assert "HX-Redirect" not in browser.get(status_url)
     set_last_seen(runner, seconds_ago=0)
     status = browser.get(status_url)
@@ -94,7 +95,7 @@ def test_api_manages_runners_and_does_not_replay_the_token(admin: Person) -> Non
     token = api.post(f"{url}/enrolment-tokens").json()["enrolment_token"]
     assert token != created.json()["enrolment_token"]
     assert api.patch(url, {"environments": ["shop/*"]}, JSON).json()["environments"] == ["shop/*"]
-    runner, *_ = lifecycle.enrol(token, hostname="web-1.internal", version="1.0")
+    runner, *_ = lifecycle.enrol(token, hostname="web-1.internal", version=VERSION)
     connection = create_script_connection(runner)
     Runner.objects.update(inventory={"command": {"db": {"commands": {"migrate": {}}}}, "http": {"odd": {"hosts": 1}}})
     assert [target["allowlist"] for target in api.get(url).json()["targets"]] == [["migrate"], []]
@@ -188,8 +189,7 @@ def test_no_command_downloads_the_runner_over_plain_http(
     settings.BASE_URL = url
     page = browser.post(reverse("providers:create_runner", query={"provider": provider}), {"use_defaults": "1"})
     assert (f"{url}/runner.pyz" in page.text) == is_offered
-    runner = Runner(inventory={JobKind.COMPOSE: []})
-    upgrade_command = installation.build_consent_command("--read-logs", runner, {}, needs_upgrade=True)
+    upgrade_command = installation.build_upgrade_command()
     assert (f"{url}/runner.pyz" in upgrade_command) == is_offered
 
 

@@ -13,7 +13,7 @@ from apps.providers.registry import get_provider
 from rollback_portal.runner.agent.reporting import MAX_RESULT_BYTES
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
 from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
-from rollback_portal.runner.targets.postgres import PostgresTarget, parse_target
+from rollback_portal.runner.targets.postgres import parse_target
 from rollback_portal.sdk import ConnectionConfig, ProviderError
 from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.shared.catalogue import reader
@@ -102,15 +102,11 @@ def test_failed_login_is_reported_without_the_password(runner, access):
     assert databases.get_password() not in str(raised.value)
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-def test_failed_query_is_not_an_outage_and_an_old_runner_is_named(runner, access, monkeypatch, is_old):
-    if is_old:
-        monkeypatch.setattr(PostgresTarget, "describe", lambda target: {"title": target.title})
+def test_failed_query_is_not_an_outage(runner, access):
     runner.configure(build_table("shop", psql="/bin/false"))
     with pytest.raises(ProviderError) as raised:
         PROVIDER.read_catalogue(access)
     assert not isinstance(raised.value, DatabaseUnreachableError)
-    assert ("too old" in str(raised.value)) is is_old
 
 
 def test_missing_psql_is_named(runner, access):

@@ -71,9 +71,8 @@ def create_environment(runner, url):
     )
 
 
-def report_url(url, *, supports_probes=True):
-    description = {"url": url, "checks_access": True, probes.INVENTORY_FLAG: supports_probes}
-    Runner.objects.update(inventory={"script": {"shop": description}})
+def report_url(url):
+    Runner.objects.update(inventory={"script": {"shop": {"url": url}}})
 
 
 def take_sample(environment):
@@ -123,7 +122,7 @@ def test_runner_refuses_invalid_options(site):
 def test_runner_follows_no_redirect_and_truncates_the_body(site):
     base_url = f"{site.url}/shop/"
     assert run_probe(base_url, f"{base_url}redirect").response.status == 302
-    assert len(run_probe(base_url, f"{base_url}large").response.body) == probes.BASIC_RESPONSE_BYTES + 1
+    assert len(run_probe(base_url, f"{base_url}large").response.body) == probes.MAX_RESPONSE_BYTES + 1
     assert site.paths == ["/shop/redirect", "/shop/large"]
 
 
@@ -181,9 +180,6 @@ def test_redirects_are_followed_through_a_real_runner(site, start_runner, monkey
     assert run_check(environment, check).passed
     assert site.request_headers[-1]["Accept"].startswith("text/html")
     assert run_check(environment, text_check).passed
-    monkeypatch.setattr(probes, "OPTIONS_FLAG", "not_reported")  # as with an earlier runner
-    assert run_check(environment, check).passed is None
-    assert run_check(environment, text_check).passed is None
 
     # The portal may request its own loopback interface here, but that is not the runner's.
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
@@ -237,18 +233,21 @@ def test_unavailable_runner_is_unknown_and_never_replaced_by_the_portal(environm
     assert site.paths == []
 
 
-def test_old_runner_is_unknown_unless_the_portal_may_request_the_url(site, start_runner, monkeypatch):
+def test_outdated_runner_gives_unknown_whether_or_not_the_site_is_healthy(site, start_runner, monkeypatch):
     runner, _ = start_runner(site.build_config(), OrganisationFactory())
     environment = create_environment(runner, site.url)
-    monkeypatch.setattr(probes, "INVENTORY_FLAG", "not_reported")
+    monkeypatch.setattr("apps.providers.models.MIN_SUPPORTED_VERSION", "99.0.0")
     assert probe_environment(environment).requests == 0
     browser = sign_in(PersonFactory(organisation=environment.organisation, roles=["admin"]))
     for path in ("/start/", f"/services/{environment.service.slug}/"):
-        assert "too old" in browser.get(path).text
-    assert f"runner_url:{environment.pk}" in [result.cause for result in evaluate(environment)]
+        assert "until it is upgraded" in browser.get(path).text
+    assert f"runner_outdated:{runner.pk}" in [result.cause for result in evaluate(environment)]
 
-    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    assert run_check(environment, {"path": "/"}).passed
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")  # the portal's loopback interface is not the runner's
+    for status in (200, 500):
+        site.status = status
+        assert run_check(environment, {"path": "/"}).passed is None
+    assert site.paths == []
 
 
 @pytest.mark.parametrize(
@@ -353,7 +352,7 @@ def test_portal_and_runner_treat_a_private_ca_alike(tmp_path, monkeypatch):
         assert run_probe(site.url, site.url).certificate.expires_at > timezone.now()
 
 
-def test_secret_headers_go_only_to_a_current_runner_that_they_were_entered_for(site, start_runner):
+def test_secret_headers_go_only_to_the_runner_that_they_were_entered_for(site, start_runner):
     runner, _ = start_runner(site.build_config(), OrganisationFactory())
     change = MonitoringChange(paths=["/", "/api"], headers={"/api Authorization": "Bearer 4f53cd", "X-Tenant": "a"})
     environment = lifecycle.change_environment(create_environment(runner, site.url), by=SYSTEM, monitoring=change)
@@ -363,14 +362,17 @@ def test_secret_headers_go_only_to_a_current_runner_that_they_were_entered_for(s
     assert [request["Authorization"] for request in site.request_headers] == [None, "Bearer 4f53cd"]
 
     site.request_headers.clear()
-    old_route = replace(route, supports_headers=False)
-    assert [result.doubt for result in probe_paths(environment, old_route)] == [None, Doubt.OUTDATED_RUNNER]
+    other = replace(headers, enrolment="other")
+    assert [result.doubt for result in probe_paths(environment, route, change.paths, other)] == [
+        None,
+        Doubt.OTHER_RUNNER,
+    ]
     site.status = 500
-    assert not any(result.is_counted for result in probe_paths(environment, old_route))
-    assert probe_paths(environment, route, ["/"], replace(headers, enrolment="other"))[0].doubt is Doubt.OTHER_RUNNER
+    assert not any(result.is_counted for result in probe_paths(environment, route, change.paths, other))
+    assert probe_paths(environment, route, ["/"], other)[0].doubt is Doubt.OTHER_RUNNER
     assert probe_paths(environment, route, ["/"], replace(headers, enrolment=None))[0].failed
     site.status = 502
-    assert all(result.failed for result in probe_paths(environment, old_route))
+    assert all(result.failed for result in probe_paths(environment, route, change.paths, other))
     assert not any(request["Authorization"] or request["X-Tenant"] for request in site.request_headers)
 
 

@@ -22,6 +22,7 @@ from apps.providers.models import Runner
 from apps.providers.runner_environments import is_allowed
 from apps.providers.runners import lifecycle
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.distribution import VERSION
 from rollback_portal.sdk.contract import AttemptContext
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -43,7 +44,7 @@ class Team:
 
     def enrol(self, *patterns):
         _, token = lifecycle.create_runner(self.organisation, by=self.admin, name="web-1", environments=patterns)
-        self.runner = lifecycle.enrol(token, hostname="host", version="1")[0]
+        self.runner = lifecycle.enrol(token, hostname="host", version=VERSION)[0]
         self.connection = create_script_connection(self.runner)
 
     def add(self, name, kind, service=None, *, assign=False):

@@ -5,19 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from enum import Enum, auto
 from urllib.parse import urlsplit
 
 from apps.providers.runners import ProbeRoute
 from rollback_portal.runner.targets.probes import is_within_path
 from rollback_portal.sdk.network.egress_policy import DEFAULT_PORTS
-
-
-class WithholdingReason(Enum):
-    """Why a runner was not given the headers for a request."""
-
-    OUTDATED_RUNNER = auto()
-    OTHER_RUNNER = auto()
 
 
 @dataclass(frozen=True)
@@ -27,7 +19,7 @@ class SelectedHeaders:
     values: Mapping[str, str] = field(default_factory=dict, repr=False)
     secrets: tuple[str, ...] = field(default=(), repr=False)
     is_for_path: bool = False  # at least one was entered with a path
-    withheld: WithholdingReason | None = None
+    withheld: bool = False  # they were entered for another runner
 
 
 @dataclass(frozen=True)
@@ -67,10 +59,8 @@ class SecretHeaders:
         if not keys or (route and self.enrolment is None):
             return SelectedHeaders(secrets=self.secrets)
         is_for_path = bool(split_header_key(keys[-1])[0])
-        if route and not route.supports_headers:
-            return SelectedHeaders({}, self.secrets, is_for_path, WithholdingReason.OUTDATED_RUNNER)
         if route and route.enrolment != self.enrolment:
-            return SelectedHeaders({}, self.secrets, is_for_path, WithholdingReason.OTHER_RUNNER)
+            return SelectedHeaders({}, self.secrets, is_for_path, withheld=True)
         values = {split_header_key(key)[1].title(): self.values[key] for key in keys}
         return SelectedHeaders(values, self.secrets, is_for_path)
 

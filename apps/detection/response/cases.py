@@ -20,7 +20,7 @@ from apps.detection.response.loading import Snapshot
 from apps.detection.response.state import CaseKey, Evidence, Problem
 from apps.health.confirmation import Confirmation, confirm_errors, confirm_symptoms
 from apps.health.definition import list_paths
-from apps.health.edge_outages import check_edge, describe_runner_doubt
+from apps.health.edge_outages import check_edge
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
 from apps.health.onset import find_failure_start
 from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
@@ -78,7 +78,7 @@ class Case(ABC):
 
     def check_edge(self, incident: Incident) -> Evidence:
         """Look for a cause in front of the application."""
-        return Evidence(doubt=describe_runner_doubt(self.watch.environment), incident_id=incident.pk)
+        return Evidence(incident_id=incident.pk)
 
 
 class VerificationCase(Case):

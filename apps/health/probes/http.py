@@ -54,7 +54,6 @@ class ProbeResult:
     is_unanswered: bool = False  # lost packets can explain the error
     was_sent: bool = True
     is_truncated: bool = False  # the body exceeds the read limit
-    via_outdated_runner: bool = False  # which sends no cookies, and reads only the start of a page
     untrimmed_stream: StreamOutcome | None = field(default=None, repr=False)
     edge_failure: EdgeFailure | None = None
     headers: SelectedHeaders = NO_SELECTION
@@ -158,14 +157,14 @@ def _probe_on_runner(
         replace(request, secret_headers=selection.values)
         for request, selection in zip(requests, selections, strict=True)
     ]
-    max_bytes = get_read_limit(len(requests), has_options=route.supports_options)
+    max_bytes = get_read_limit(len(requests))
     return [
-        _parse_outcome(request.url, method, outcome, route, max_bytes)
+        _parse_outcome(request.url, method, outcome, max_bytes)
         for request, outcome in zip(requests, route.send(requests, method), strict=True)
     ]
 
 
-def _parse_outcome(url: str, method: str, outcome: ProbeOutcome, route: ProbeRoute, max_bytes: int) -> ProbeResult:
+def _parse_outcome(url: str, method: str, outcome: ProbeOutcome, max_bytes: int) -> ProbeResult:
     if outcome.response is None:
         local_failure = LocalFailure.RUNNER if outcome.is_unknown else None
         return ProbeResult(
@@ -180,9 +179,7 @@ def _parse_outcome(url: str, method: str, outcome: ProbeOutcome, route: ProbeRou
         return _build_edge_result(url, EdgeFailure.ORIGIN_CERTIFICATE, via_runner=True)
     response = replace(response, certificate=outcome.certificate)
     is_truncated = len(outcome.response.body) > max_bytes or len(response.body) >= MAX_RESPONSE_BYTES
-    return ProbeResult(
-        url, response, via_runner=True, is_truncated=is_truncated, via_outdated_runner=not route.supports_options
-    )
+    return ProbeResult(url, response, via_runner=True, is_truncated=is_truncated)
 
 
 def _probe_directly(request: ProbeRequest, method: str, headers: SelectedHeaders) -> ProbeResult:

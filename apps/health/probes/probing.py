@@ -16,7 +16,7 @@ from statistics import median
 from urllib.parse import urlsplit
 
 from apps.deployments.models import MAX_PATH_LENGTH, Environment
-from apps.deployments.services import SecretHeaders, WithholdingReason, load_headers
+from apps.deployments.services import SecretHeaders, load_headers
 from apps.health.definition import build_url, is_version_api, list_round_paths
 from apps.health.fingerprints import build_fingerprint
 from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem
@@ -88,7 +88,6 @@ class Doubt(Enum):
         "outside the path of its secret header",
         "If that is a sign-in page, enter a new header. Otherwise monitor that page, with a header for it.",
     )
-    OUTDATED_RUNNER = ("without the secret headers, which this runner is too old to send", "Upgrade the runner.")
     OTHER_RUNNER = ("without the secret headers, which were not entered for this runner", "Enter them again.")
 
     def __init__(self, description: str, advice: str) -> None:
@@ -169,9 +168,9 @@ class PathResult:
             return None
         is_refused = chain.responder is Responder.SIGN_IN
         is_other_site = chain.responder is Responder.OTHER_SITE
-        withheld = next((hop.headers.withheld for hop in chain.hops if hop.headers.withheld), None)
+        withheld = any(hop.headers.withheld for hop in chain.hops)
         if withheld and (is_refused or is_other_site or self.has_text is False):
-            return Doubt.OUTDATED_RUNNER if withheld is WithholdingReason.OUTDATED_RUNNER else Doubt.OTHER_RUNNER
+            return Doubt.OTHER_RUNNER
         if chain.first.headers.is_for_path and (is_other_site or (self.has_page and not final.headers.is_for_path)):
             return Doubt.LEFT_HEADER_PATH
         if not any(hop.headers.values for hop in chain.hops):
@@ -215,9 +214,7 @@ class PathResult:
             return None
         if final.stream.is_retried_in_browser:
             return Doubt.BROWSER_RETRY
-        # An outdated runner truncates most pages, so doubting those would stop it from verifying any release.
-        is_unread = final.is_truncated and not final.via_outdated_runner
-        return Doubt.UNREAD_STREAM if is_unread and may_stream(final.response) else None
+        return Doubt.UNREAD_STREAM if final.is_truncated and may_stream(final.response) else None
 
     @property
     def reports_origin_failure(self) -> bool:

@@ -244,7 +244,7 @@ def _may_lack_cookie(chain: RedirectChain) -> bool:
     if chain.cookies.has_unsendable:
         return True
     # A cookie for the public domain, or for HTTPS only, does not apply to a runner's private URL.
-    was_sent = not chain.final.via_outdated_runner and any(request.cookie for request in chain.requests)
+    was_sent = any(request.cookie for request in chain.requests)
     return chain.cookies.were_set and chain.final.via_runner and not was_sent
 
 

@@ -1,10 +1,4 @@
-from apps.providers.runners.access_check import (
-    ACCESS_CODE,
-    ACCESS_CODES,
-    OUTDATED_CODE,
-    RUNNER_WIDE_CODES,
-    is_runner_outdated,
-)
+from apps.providers.runners.access_check import ACCESS_CODE, ACCESS_CODES, RUNNER_WIDE_CODES
 from apps.providers.runners.allowlist import authorise_assignment
 from apps.providers.runners.attempt_jobs import (
     collect_result,
@@ -14,7 +8,7 @@ from apps.providers.runners.attempt_jobs import (
     withdraw_unstarted,
 )
 from apps.providers.runners.channel import DatabaseChannel, build_discovery_channel
-from apps.providers.runners.installation import build_consent_command
+from apps.providers.runners.installation import build_consent_command, build_upgrade_command
 from apps.providers.runners.job_waiter import borrow_connection
 from apps.providers.runners.jobs import RUNNING_STATES
 from apps.providers.runners.messages import LocalRollbackReport, ReportedRelease
@@ -28,3 +22,10 @@ from apps.providers.runners.outages import (
 )
 from apps.providers.runners.probe_route import PUBLIC_PORTS, ProbeRoute, build_probe_route, is_loopback
 from apps.providers.runners.summaries import JobSummary, get_visible_jobs
+from apps.providers.runners.versions import (
+    MANUAL_UPGRADE,
+    describe_outdated,
+    describe_unsupported_version,
+    describe_upgrade,
+    track_version,
+)

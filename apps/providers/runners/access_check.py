@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from rollback_portal.runner.targets.access import CHECK_OPERATION, CHECK_TIMEOUT_SECONDS, INVENTORY_FLAG, AccessKind
+from rollback_portal.runner.targets.access import CHECK_OPERATION, CHECK_TIMEOUT_SECONDS, AccessKind
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Finding, Provider, ProviderError
 from rollback_portal.sdk.runners import Job, RunnerStatus
 from rollback_portal.sdk.shared import runner_jobs
-from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION, RunnerHostingProvider
+from rollback_portal.sdk.shared.runner_hosting import RunnerHostingProvider
 
-ACCESS_CODE, OUTDATED_CODE = "runner-access", "runner-outdated"
+ACCESS_CODE = "runner-access"
 CODE_BY_KIND = {kind: f"{ACCESS_CODE}-{kind.replace('_', '-')}" for kind in AccessKind}
 ACCESS_CODES = frozenset({ACCESS_CODE, *CODE_BY_KIND.values()})
 # These stop every connection of the runner, so they are one problem.
@@ -19,20 +19,11 @@ RUNNER_WIDE_CODES = frozenset({CODE_BY_KIND[AccessKind.STATE_DIRECTORY], CODE_BY
 MAX_PROBLEMS, MAX_MESSAGE_LENGTH = 10, 1000
 
 
-def is_runner_outdated(inventory: Mapping[str, Mapping[str, Any]]) -> bool:
-    """Return whether the runner's version cannot test its access. A runner without targets does not reveal that."""
-    descriptions = [description for targets in inventory.values() for description in targets.values()]
-    return any(not description.get(INVENTORY_FLAG) for description in descriptions)
-
-
 def check_access(provider: Provider, config: ConnectionConfig, status: RunnerStatus) -> list[Finding]:
     """Ask an online runner to test its access to its state directory and to the connection's deployment target."""
     # `inventory` is the runner's report of its configured targets, grouped by the kind of job (`runner_kind`).
     if provider.runner_kind is None or not status.inventory:
         return []
-    if is_runner_outdated(status.inventory):
-        message = f"This version of the runner cannot test its access. {UPGRADE_INSTRUCTION}"
-        return [Finding("warning", message, OUTDATED_CODE)]
 
     target = ""  # without a target, the runner tests only its state directory
     if isinstance(provider, RunnerHostingProvider):

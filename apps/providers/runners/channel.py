@@ -18,7 +18,7 @@ from apps.core.ids import new_id
 from apps.core.wakeups import Channel, Topic, listener
 from apps.providers import encryption, runner_environments
 from apps.providers.models import Connection, JobState, Runner, RunnerJob, RunnerState
-from apps.providers.runners import attempts, jobs
+from apps.providers.runners import attempts, jobs, versions
 from apps.providers.runners.job_waiter import DATABASE_ERROR_MESSAGE, JobWaiter, borrow_connection
 from rollback_portal.sdk.runners import (
     MAX_JOB_SECONDS,
@@ -63,7 +63,7 @@ class DatabaseChannel:
         with borrow_connection():
             runner, now = self._load_runner()
             reason = _get_unavailable_reason(runner, now) or self._get_read_denial(runner)
-        return RunnerStatus(runner.name, reason, runner.last_seen_at, runner.inventory)
+        return RunnerStatus(runner.name, reason, runner.last_seen_at, runner.inventory, runner.version)
 
     def run(self, job: Job, attempt: JobAttempt | None = None) -> JobResult:
         """Deliver a job and wait for its result. Call it outside a transaction, or the runner cannot see the job.
@@ -210,6 +210,8 @@ def build_discovery_channel(runner: Runner) -> DatabaseChannel:
 
 
 def _get_unavailable_reason(runner: Runner, now: datetime) -> str:
+    if runner.is_outdated:
+        return f"{versions.describe_outdated(runner)} The runner's page shows how."
     match runner.get_state(now):
         case RunnerState.REVOKED:
             return f"The runner “{runner}” is revoked."

@@ -14,8 +14,9 @@ from apps.core.clock import clock_timestamp
 from apps.core.exceptions import NotFoundError
 from apps.providers import encryption, events
 from apps.providers.models import JobState, Runner, RunnerJob
-from apps.providers.runners import jobs, late_results, messages
+from apps.providers.runners import jobs, late_results, messages, versions
 from apps.timeline.audit_log import SYSTEM, record_event
+from rollback_portal.distribution import VERSION
 from rollback_portal.sdk.runners import JobKind
 
 GRANT_WAIT_SECONDS = 5.0
@@ -43,6 +44,8 @@ def record_heartbeat(runner: Runner, poll: messages.Poll) -> None:
             if runners.exclude(inventory=poll.inventory).update(inventory=poll.inventory):
                 record_event(events.RUNNER_INVENTORY_CHANGED, runner, by=SYSTEM, name=runner.name)
     runners.update(last_seen_at=Now(), **changes)
+    runner.version = poll.version
+    versions.track_version(runner)
 
 
 def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> dict[str, object] | None:
@@ -67,7 +70,7 @@ def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> 
     reloaded = Runner.objects.annotate(now=clock_timestamp()).values("token_hash", "now").get(pk=runner.pk)
     is_token_revoked = reloaded["token_hash"] != runner.token_hash
     if signed_jobs or is_final or is_token_revoked:
-        return {"jobs": signed_jobs, "now": reloaded["now"].timestamp()}
+        return {"jobs": signed_jobs, "now": reloaded["now"].timestamp(), "version": VERSION}
     return None
 
 

@@ -62,13 +62,14 @@ def build_foreground_command(token: str) -> str:
     return f"{_build_download_command()} && RUNNER_ENROLMENT_TOKEN={shlex.quote(token)} {run}"
 
 
-def build_consent_command(option: str, runner: Runner, target: Mapping[str, object], *, needs_upgrade: bool) -> str:
+def build_upgrade_command() -> str:
+    """Return one shell line that upgrades a runner, or "" if root would run code downloaded over plain HTTP."""
+    return f"{_build_download_command()} && sudo python3 ~/runner.pyz install" if is_portal_url_accepted() else ""
+
+
+def build_consent_command(option: str, runner: Runner, target: Mapping[str, object]) -> str:
     """Return one shell line that applies an installer option, such as `--read-schema`, to a runner's Compose target."""
     command = f"{INSTALL_COMMAND} {option}"
-    if needs_upgrade:
-        if not is_portal_url_accepted():  # root must not run code that was downloaded over plain HTTP
-            return "# Set BASE_URL to the HTTPS URL of the portal to get this command."
-        command = f"{_build_download_command()} && sudo python3 ~/runner.pyz install {option}"
     has_other_projects = len(runner.inventory[JobKind.COMPOSE]) > 1
     directory = str(target.get("directory", "")) if has_other_projects else ""
     # The runner reported the directory, and quoting does not neutralise control characters in a terminal.

@@ -1,4 +1,4 @@
-"""Parses the bodies that runners send. They are untrusted; unknown fields are ignored, for newer runners."""
+"""Parses the bodies that runners send. They are untrusted; unknown fields are ignored."""
 
 from __future__ import annotations
 

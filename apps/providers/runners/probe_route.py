@@ -9,12 +9,12 @@ from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.providers.runner_environments import EnvironmentRef, get_denial
 from apps.providers.runners.channel import DatabaseChannel
+from apps.providers.runners.versions import describe_outdated
 from rollback_portal.runner.network.http_messages import Endpoint, InvalidMessageError
 from rollback_portal.runner.targets import probes
 from rollback_portal.runner.targets.probes import ProbeOutcome, ProbeRequest
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
-from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
 PUBLIC_PORTS = frozenset({443})  # the portal checks any other port only if it is in OUTBOUND_ALLOW
 JOB_SECONDS = probes.TIMEOUT_SECONDS + 2.0  # includes the job's delivery
@@ -28,11 +28,7 @@ class ProbeRoute:
     label: str
     declared_url: str
     is_reported: bool
-    supports_probes: bool
     denial: str = ""
-    supports_options: bool = False  # cookies, a browser's Accept header and whole pages
-    reports_edge_failures: bool = False
-    supports_headers: bool = False
 
     @property
     def enrolment(self) -> str:
@@ -44,10 +40,10 @@ class ProbeRoute:
     def problem(self) -> str:
         """What in the runner's setup prevents it from checking the URL, or "". Being offline is not covered."""
         runner = self.connection.runner
+        if runner and runner.is_outdated:
+            return describe_outdated(runner)
         if not self.is_reported:
             return f"The runner “{runner}” has not reported a [{self.label}] table."
-        if not self.supports_probes:
-            return f"The runner “{runner}” is too old to check a private URL. {UPGRADE_INSTRUCTION}"
         return self.denial  # why the environment may not use the runner, or ""
 
     def declares(self, url: str) -> bool:
@@ -71,8 +67,6 @@ class ProbeRoute:
             addresses = egress_policy.resolve(runner_endpoint.host, runner_endpoint.port, public_ports=PUBLIC_PORTS)
         except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError):
             return True  # the portal cannot reach it
-        if not self.supports_probes:
-            return False  # the runner is too old to make the request
         return any(address.is_loopback for address in addresses)  # loopback means the runner's own machine
 
     def send(self, requests: Sequence[ProbeRequest], method: str) -> list[ProbeOutcome]:
@@ -80,9 +74,7 @@ class ProbeRoute:
         urls = [request.url for request in requests]
         if self.problem:
             return _build_unknown_outcomes(urls, self.problem)
-        arguments: dict[str, object] = {"method": method, "urls": urls}
-        if self.supports_options:
-            arguments["options"] = [request.options for request in requests]
+        arguments = {"method": method, "urls": urls, "options": [request.options for request in requests]}
         job = Job(JobKind.HTTP, self.label, probes.OPERATION, arguments, read_only=True, timeout_seconds=JOB_SECONDS)
         has_secrets = any(request.secret_headers for request in requests)
         result = DatabaseChannel(self.connection, has_secrets=has_secrets).run(job)
@@ -111,11 +103,7 @@ def build_probe_route(hosting: Connection | None, environment: EnvironmentRef | 
         label=f"{kind}.{name}",
         declared_url=str(description.get("url") or "").strip(),
         is_reported=bool(description),
-        supports_probes=bool(description.get(probes.INVENTORY_FLAG)),
         denial=get_denial(hosting.runner, environment) if environment else "",
-        supports_options=bool(description.get(probes.OPTIONS_FLAG)),
-        reports_edge_failures=bool(description.get(probes.EDGE_FAILURES_FLAG)),
-        supports_headers=bool(description.get(probes.HEADERS_FLAG)),
     )
 
 

@@ -19,7 +19,7 @@ from apps.accounts.dual_control import list_pending_changes
 from apps.core.list_pages import search_queryset
 from apps.providers import permissions, registry
 from apps.providers.models import Runner, RunnerState
-from apps.providers.runners import allowlist, installation, lifecycle, summaries
+from apps.providers.runners import allowlist, installation, lifecycle, summaries, versions
 from apps.providers.views.forms import call_with_form_errors
 from apps.providers.views.runner_forms import EditRunnerForm, RunnerForm
 from apps.web.edits import with_edit_lock
@@ -71,6 +71,10 @@ def show_runner(request: Request, runner_id: UUID) -> HttpResponse:
     sees_all = permissions.sees_all_services(request.person)
     context = {
         **_build_status_context(request, runner),
+        "version_problem": versions.describe_unsupported_version(runner),
+        "outdated_message": versions.describe_outdated(runner) if runner.is_outdated else "",
+        "upgrade_command": installation.build_upgrade_command(),
+        "manual_upgrade": versions.MANUAL_UPGRADE,
         "connections": runner.connections.active_in(request.organisation),
         "jobs": summaries.list_recent_jobs(runner, timezone.now()) if sees_all else [],
         "unapproved_environments": allowlist.list_unapproved_matches(runner) if sees_all else [],

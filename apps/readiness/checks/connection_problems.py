@@ -6,6 +6,7 @@ from django.urls import reverse
 
 from apps.providers.models import Connection, Runner, RunnerState
 from apps.providers.registry import get_provider
+from apps.providers.runners import MANUAL_UPGRADE, build_upgrade_command, describe_upgrade
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
@@ -18,16 +19,16 @@ def get_credentials_cause(connection: Connection) -> str:
 
 
 def get_runner_cause(runner: Runner) -> str:
-    """Return the cause of every failure while the runner is not online."""
-    return f"runner:{runner.pk}"
+    """Return the cause of every failure while the runner is not available."""
+    return f"runner_outdated:{runner.pk}" if runner.is_outdated else f"runner:{runner.pk}"
 
 
 def build_connection_result(
     name: CheckName, state: ReadinessState, message: str, connection: Connection
 ) -> CheckResult:
-    """Return a failing check result that blames the connection, or its runner if that is not online."""
+    """Return a failing check result that blames the connection, or its runner if that is not available."""
     runner = connection.runner
-    if runner and runner.state != RunnerState.ONLINE:
+    if runner and not runner.is_available:
         return CheckResult(name, state, message, get_runner_cause(runner), build_runner_fix(runner))
     fix = Fix(
         f"Check the connection “{connection.name}” and its credentials.",
@@ -38,8 +39,12 @@ def build_connection_result(
 
 
 def build_runner_fix(runner: Runner) -> Fix:
-    """Return the fix for a runner that is not online."""
+    """Return the fix for a runner that is not available."""
     url = reverse("providers:runner", args=[runner.pk])
+    if runner.is_outdated:
+        command = build_upgrade_command()
+        instruction = f"Upgrade “{runner}” on its server. {MANUAL_UPGRADE}" if command else describe_upgrade()
+        return Fix(instruction, url, FixAction.CHECK_AGAIN, command=command)
     if runner.state == RunnerState.PENDING:
         return Fix(f"Install and enrol the runner “{runner}”.", f"{url}#new-token", FixAction.ENROL_RUNNER)
     if runner.state == RunnerState.REVOKED:

@@ -17,9 +17,9 @@ from apps.providers.connections import (
     load_config,
     parse_findings,
 )
-from apps.providers.models import Connection, RunnerState
+from apps.providers.models import Connection
 from apps.providers.runner_environments import is_allowed
-from apps.providers.runners import ACCESS_CODES, OUTDATED_CODE, is_runner_outdated
+from apps.providers.runners import ACCESS_CODES
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import ReadinessState, classify_failure
 from apps.rollbacks.planning import StepRejectedError
@@ -180,14 +180,13 @@ def _is_runner_usable(context: CheckContext, connection: Connection) -> bool:
     runner = connection.runner
     if runner is None:
         return True
-    return runner.state == RunnerState.ONLINE and is_allowed(runner, context.environment.to_ref())
+    return runner.is_available and is_allowed(runner, context.environment.to_ref())
 
 
 def _get_oldest_usable_time(context: CheckContext, connection: Connection, is_host: bool) -> datetime:
     """Return the time before which a stored connection test is too old to reuse. `context.now` forces a new test."""
     findings = parse_findings(connection.findings)
-    user_asked_for_test = context.is_requested
-    if user_asked_for_test or _is_runner_upgraded(connection, findings):
+    if context.is_requested:
         return context.now
 
     host_report = context.host_report if is_host else None  # the latest poll of the hosting provider
@@ -206,13 +205,6 @@ def _get_oldest_usable_time(context: CheckContext, connection: Connection, is_ho
     if may_be_outdated and has_poll_succeeded:
         return context.now
     return context.now - MAX_FAILED_AGE
-
-
-def _is_runner_upgraded(connection: Connection, findings: Sequence[Finding]) -> bool:
-    """Return whether the findings report an outdated runner that is now up to date."""
-    if connection.runner is None or is_runner_outdated(connection.runner.inventory):
-        return False
-    return any(finding.code == OUTDATED_CODE for finding in findings)
 
 
 def _list_failed_ids(context: CheckContext) -> set[str]:

@@ -12,9 +12,9 @@ from django.urls import reverse
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.services import find_probe_route
 from apps.deployments.validation import clean_public_url
-from apps.providers.models import Runner, RunnerState
+from apps.providers.models import Runner
 from apps.providers.runner_environments import get_denial
-from apps.providers.runners import ACCESS_CODE, ACCESS_CODES, RUNNER_WIDE_CODES, is_runner_outdated
+from apps.providers.runners import ACCESS_CODE, ACCESS_CODES, RUNNER_WIDE_CODES, describe_outdated
 from apps.readiness.checks.connection_problems import build_runner_fix, get_credentials_cause, get_runner_cause
 from apps.readiness.checks.connection_states import ConnectionState, list_connection_states
 from apps.readiness.context import CheckContext
@@ -23,7 +23,6 @@ from apps.readiness.results import CheckName, CheckResult, ReadinessState, class
 from rollback_portal.sdk.contract import Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
-from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 from rollback_portal.text import join_names
 
 
@@ -40,14 +39,14 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 
 
 def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult | None:
-    """Return the runner's first problem: it is not online, not allowed here, failing its check or outdated."""
+    """Return the runner's first problem: it is outdated, not online, not allowed here or failing its check."""
     runner = state.connection.runner
     assert runner is not None
-    runner_url = reverse("providers:runner", args=[runner.pk])
-    runner_state = runner.state
     unavailable_state = classify_failure(is_conclusive=True, stops_run=state.is_required)
-    if runner_state != RunnerState.ONLINE:
-        message = f"The runner “{runner}” is {str(runner_state.label).lower()}."
+    if not runner.is_available:
+        message = f"The runner “{runner}” is {str(runner.state.label).lower()}."
+        if runner.is_outdated:
+            message = describe_outdated(runner)
         fix = build_runner_fix(runner)
         return CheckResult(CheckName.RUNNER, unavailable_state, message, get_runner_cause(runner), fix)
     if denial := get_denial(runner, context.environment.to_ref()):
@@ -60,10 +59,6 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         result = _build_error_result(state, runner, error)
         _attribute_failures(context, state, result.cause)
         return result
-    if is_runner_outdated(runner.inventory):
-        message = f"The runner “{runner}” is online, but its version cannot test its access."
-        fix = Fix(UPGRADE_INSTRUCTION, runner_url, FixAction.CHECK_AGAIN)
-        return CheckResult(CheckName.RUNNER, ReadinessState.UNKNOWN, message, f"runner_outdated:{runner.pk}", fix)
     return _find_url_problem(context, state)
 
 
@@ -77,7 +72,7 @@ def _find_url_problem(context: CheckContext, state: ConnectionState) -> CheckRes
     if route is None or route.connection != state.connection:
         return None
     needs_runner = route.handles([url])
-    problem = route.problem if needs_runner else ""  # such as an outdated runner
+    problem = route.problem if needs_runner else ""
     try:
         clean_public_url(url, state.connection)
     except InvalidInputError:  # neither the portal nor the runner may request this URL, which takes precedence

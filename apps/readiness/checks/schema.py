@@ -16,7 +16,6 @@ from apps.databases.exemptions import find_no_database_record, has_database_conn
 from apps.databases.reading import read_now
 from apps.databases.setup import find_setup_step
 from apps.deployments.models import Deployment, Environment
-from apps.providers.models import RunnerState
 from apps.readiness.checks.connection_problems import build_connection_result, build_role_fix
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
@@ -92,7 +91,7 @@ def _report_failed_read(database: Database, message: str, url: str) -> CheckResu
     if not database.hosted_name:
         instruction = f"Restore access to the database through “{connection.name}”. The schema page shows the error."
         return replace(result, fix=Fix(instruction, url, FixAction.VIEW_DETAILS))
-    if connection.runner and connection.runner.state != RunnerState.ONLINE:
+    if connection.runner and not connection.runner.is_available:
         return result
     # The hosting connection still works, so this is a problem of its own. The runner's error names the remedy.
     fix = Fix(f"Restore the runner's access to “{database.name}”. {database.error}", url, FixAction.READ_SCHEMA)

@@ -27,6 +27,7 @@ MASKED_CHECKS_BY_CODE = {
     "no_approver": (CheckName.APPROVERS,),
     "no_backup": (CheckName.BACKUP,),
     "runner": (CheckName.RUNNER,),
+    "runner_outdated": (CheckName.RUNNER,),
     "runner_denied": (CheckName.RUNNER,),
 }
 

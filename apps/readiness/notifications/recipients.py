@@ -31,7 +31,7 @@ class Audience:
         self.on_call = [duty.person for duty in list_on_call(organisation_id)]
 
         runners = get_runners_in_use().filter(organisation_id=organisation_id)
-        # The root-cause IDs ("runner:<id>") that a readiness problem has if it is due to a runner being offline.
+        # The root-cause IDs that a readiness problem has if it is due to a runner being offline or outdated.
         self.runner_causes = {get_runner_cause(runner) for runner in runners}
 
         links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=CHAT_ROLE)

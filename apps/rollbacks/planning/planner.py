@@ -42,7 +42,7 @@ from apps.rollbacks.planning.redundant_steps import omit_redundant_steps
 from apps.rollbacks.planning.release_gate import reject_frozen_self_approval
 from apps.rollbacks.planning.release_identity import add_identity_parameters
 from apps.rollbacks.planning.reviewed_steps import PlanComparison, PlanVersion, RetainedGate
-from apps.rollbacks.planning.runner_availability import list_runner_warnings
+from apps.rollbacks.planning.runner_availability import iter_outdated_runner_errors, list_runner_warnings
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     add_unidentified_release,
@@ -120,6 +120,8 @@ def build_plan(
         outline = _build_outline(result, proposal_input, values)
         outline = _plan_available_steps(result, replace(proposal_input, definition=outline.definition), outline, values)
         proposal_input = replace(proposal_input, definition=outline.definition)
+        for refusal in iter_outdated_runner_errors(result.steps, result.connections):
+            result.add_problem(PlanProblem(refusal, "step_rejected", refusal.position))
         can_complete = not result.problems and not proposal_input.unknown_names
         result.findings += list_runner_warnings(proposal_input.environment, result.steps)
         if can_complete:

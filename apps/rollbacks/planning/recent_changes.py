@@ -305,7 +305,7 @@ def _iter_unknowns(
     if not rollouts and not failure.is_first:
         yield Unknown(ChangeKind.CONFIGURATION, "A change of configuration without a deployment is not seen.")
     elif latest_change is None or latest_change.is_configuration_changed is None:
-        text = "Neither the host nor the pipeline reported both configurations. A runner may be too old to do so."
+        text = "Neither the host nor the pipeline reported both configurations."
         yield Unknown(ChangeKind.CONFIGURATION, text)
     if not databases:
         yield Unknown(

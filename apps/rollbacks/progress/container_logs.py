@@ -20,7 +20,7 @@ from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers import runner_environments
 from apps.providers.models import Connection, Runner
 from apps.providers.registry import get_provider
-from apps.providers.runners import DatabaseChannel, build_consent_command
+from apps.providers.runners import DatabaseChannel, build_consent_command, describe_unsupported_version
 from apps.rollbacks import events, permissions
 from apps.timeline.audit_log import record_event
 from rollback_portal.runner.compose.containers import parse_time
@@ -124,6 +124,8 @@ def _get_target_name(connection: Connection) -> str:
 def _run_job(connection: Connection, runner: Runner, by: Person) -> Mapping[str, object]:
     """Return the data of a `logs` job. Raises LogsUnavailableError."""
     channel = DatabaseChannel(connection)
+    if runner.is_outdated:
+        raise LogsUnavailableError("runner_outdated", f"{describe_unsupported_version(runner)} Or {SERVER_ADVICE}.")
     if reason := channel.get_status().unavailable_reason:
         if runner.revoked_at or not runner.enrolled_at:
             message = f"{reason} An administrator can connect one under Settings → Connections. Or {SERVER_ADVICE}."
@@ -157,16 +159,11 @@ def _require_consent(connection: Connection, runner: Runner) -> None:
         )
     if target.get(READ_LOGS_KEY) is True:
         return
-    needs_upgrade = READ_LOGS_KEY not in target
-    if needs_upgrade:
-        code, reason = "runner_outdated", f"The runner “{runner}” is too old to read logs. To upgrade it and allow them"
-    else:
-        code, reason = "no_consent", f"The server of “{runner}” does not allow reading logs. To allow it"
     raise LogsUnavailableError(
-        code,
-        f"{reason}, run this command on the server. It waits for running jobs, and restarts the runner. Logs can hold "
-        "secrets and personal data that masking misses.",
-        build_consent_command("--read-logs", runner, target, needs_upgrade=needs_upgrade),
+        "no_consent",
+        f"The server of “{runner}” does not allow reading logs. To allow it, run this command on the server. It waits "
+        "for running jobs, and restarts the runner. Logs can hold secrets and personal data that masking misses.",
+        build_consent_command("--read-logs", runner, target),
     )
 
 

@@ -16,6 +16,7 @@ from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.timeline.isolation import row_security
 from apps.web.requests import Request
 from apps.web.rest_api import tokens
+from apps.web.rest_api.cli_version import require_supported_cli
 
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS"}
 SERVICE_PERMISSIONS_BY_SCOPE = {
@@ -46,6 +47,7 @@ class BearerAuth(HttpBearer):
         if scheme.lower() != "bearer" or not secret.strip():
             raise UnauthenticatedError("Missing API token. Send it in the header Authorization: Bearer rb_…")
         api_token = self.authenticate(request, secret.strip())
+        require_supported_cli(request)
         _reject_undeclared_parameters(request)
         return api_token
 

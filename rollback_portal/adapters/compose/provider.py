@@ -8,15 +8,13 @@ from typing import Any
 
 from rollback_portal.sdk.contract import ActionCall, CommandLine, ConnectionConfig, Field, ResolvedParameters
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
-from rollback_portal.sdk.runners import ComposeDeployMode, ComposeFeature, JobKind
+from rollback_portal.sdk.runners import ComposeDeployMode, JobKind
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
 from rollback_portal.sdk.shared.runner_hosting import (
     ACTIONS,
     AFTER_SWITCH,
     DEFINITION_CHANGES,
-    KEEP_DEFINITION,
     RESTORE_CONFIGURATION,
-    SKIP_HOOKS,
     SWITCH_OPTIONS,
     UPGRADE_INSTRUCTION,
     RunnerHostingProvider,
@@ -63,21 +61,7 @@ NEXT_ACTIONS: Mapping[str, Sequence[Consequence]] = {
         Consequence(NextAction.SCALE_UP, Effect.KEEPS),
     ),
 }
-REQUIRED_FEATURES = {
-    RESTORE_CONFIGURATION.name: ComposeFeature.CONFIGURATION,
-    KEEP_DEFINITION.name: ComposeFeature.DEFINITIONS,
-    SKIP_HOOKS.name: ComposeFeature.HOOKS,
-}
-RUNNER_FEATURES: Mapping[str, str] = {
-    ComposeFeature.SERVICE_ROLES: "classify the project's containers and report failing data stores",
-    ComposeFeature.BLOCKED_IMAGES: "report every deployment that a rollback blocks",
-    ComposeFeature.CONFIGURATION: "track and restore the configuration",
-    ComposeFeature.ROLLOUTS: "report that a deployment waits for a job",
-    ComposeFeature.DEFINITIONS: "compare ports, commands and mounts with the target's and restart dependent services",
-    ComposeFeature.HOOKS: "report and skip pre_start hooks",
-    ComposeFeature.HELD_JOBS: "keep a deployment that a hold blocks from running its migration",
-    ComposeFeature.AFTER_SWITCH_FILES: "bind approvals to every file that an after_switch command names",
-}
+SAFEGUARDS_VERSION = "0.12.0"  # of the runner; see `resolve_parameters`
 
 
 class Compose(RunnerHostingProvider):
@@ -86,7 +70,6 @@ class Compose(RunnerHostingProvider):
     slug = "compose"
     name = "Docker Compose"
     runner_kind = JobKind.COMPOSE
-    runner_features = RUNNER_FEATURES
     settings = (
         Field(
             "target",
@@ -124,33 +107,20 @@ class Compose(RunnerHostingProvider):
         return (files, "Volumes and databases are not rolled back.")
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Refuse an option that the runner would reject, and warn of a safeguard that it lacks."""
-        features = [feature for name, feature in REQUIRED_FEATURES.items() if call.parameters.get(name)]
-        if features and (message := self.describe_missing_features(access, *features)):
-            return ResolvedParameters(refusals=[message])
+        """Warn of the safeguards that the plan would have with a later runner."""
         resolved = super().resolve_parameters(access, call)
-        features = [ComposeFeature.AFTER_SWITCH_FILES] if resolved.parameters.get(AFTER_SWITCH.name) else []
+        safeguards = []
+        if resolved.parameters.get(AFTER_SWITCH.name):
+            safeguards.append("bind approvals to every file that an after_switch command names")
         if any(consequence.effect is Effect.HELD for consequence in resolved.next_actions):
-            features.append(ComposeFeature.HELD_JOBS)
-        if features and (message := self.describe_missing_features(access, *features)):
+            safeguards.append("keep a deployment that a hold blocks from running its migration")
+        if safeguards and access.runner and access.runner.get_status().is_older_than(SAFEGUARDS_VERSION):
+            message = f"The runner is too old to {', or to '.join(safeguards)}. {UPGRADE_INSTRUCTION}"
             return replace(resolved, notes=(*resolved.notes, ("warning", message)))
         return resolved
 
-    def list_preflight_notes(self, preflight: Mapping[str, Any]) -> Sequence[tuple[str, str]]:
-        """Add what an older runner does not say that it leaves out."""
-        notes = super().list_preflight_notes(preflight)
-        if DEFINITION_CHANGES.name in preflight:
-            return notes
-        return (
-            *notes,
-            (
-                "warning",
-                f"The runner is too old to {RUNNER_FEATURES[ComposeFeature.DEFINITIONS]}. {UPGRADE_INSTRUCTION}",
-            ),
-        )
-
     def list_next_actions(self, preflight: Mapping[str, Any]) -> Sequence[Consequence]:
-        """Return the consequences of the runner's edit. An older runner describes them in its notes instead."""
+        """Return the consequences of the runner's edit. A refused rollback has none."""
         consequences = NEXT_ACTIONS.get(preflight.get("deploy_mode", ""))
         if consequences is None:
             return ()

@@ -9,12 +9,11 @@ from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, Databa
 from rollback_portal.sdk.check_support import ReadOnlyProvider
 from rollback_portal.sdk.contract import ConnectionConfig, Field, Finding, ProviderError
 from rollback_portal.sdk.outcomes import sanitise_text
-from rollback_portal.sdk.runners import Job, JobKind, JobStatus
+from rollback_portal.sdk.runners import Job, JobKind
 from rollback_portal.sdk.shared import runner_catalogues, runner_jobs
 from rollback_portal.sdk.shared.catalogue import reader
 
 CHECK_TIMEOUT_SECONDS = 10.0
-OLD_RUNNER_MESSAGE = "The runner is too old to report whether the database is unreachable. Upgrade the runner."
 
 
 class PostgresRunner(ReadOnlyProvider):
@@ -60,12 +59,9 @@ def _get_target_name(access: ConnectionConfig) -> str:
 
 def _run_job(access: ConnectionConfig, operation: str, timeout_seconds: float) -> Mapping[str, object]:
     name = _get_target_name(access)
-    # Fails if the runner lacks this target, so that an older runner never gets a kind of job that it cannot parse.
-    description = runner_jobs.describe_target(access, JobKind.POSTGRES, name)
+    runner_jobs.describe_target(access, JobKind.POSTGRES, name)  # raises if it is unknown
     job = Job(JobKind.POSTGRES, name, operation, read_only=True, timeout_seconds=timeout_seconds)
     result = runner_jobs.get_runner(access).run(job)
     if result.exit_code == reader.CONNECTION_FAILED_EXIT_CODE:
         raise DatabaseUnreachableError(result.message)
-    if result.status is JobStatus.REJECTED and not description.get("reports_unreachable"):
-        raise ProviderError(f"{result.message} {OLD_RUNNER_MESSAGE}")
     return runner_jobs.get_job_data(job, result)

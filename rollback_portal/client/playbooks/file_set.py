@@ -87,7 +87,7 @@ class FileSet:
         slugs = []
         for missing in self.list_missing():
             source = self.remotes[missing["slug"]]["source"]
-            if source is None or "deleted_at" not in source:  # older portals do not track deletions
+            if source is None:
                 continue
             if not source["deleted_at"] and self._is_deletion_committed(source):
                 slugs.append(missing["slug"])

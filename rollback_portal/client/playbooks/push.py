@@ -129,16 +129,14 @@ def _read_options(args: Namespace) -> dict[str, object]:
         else:
             general_reasons.append(reason)
 
-    options = {
+    return {
         "publish": args.publish,
         "force": args.force,
         "comment": args.message,
         "reason": " ".join(general_reasons),
         "reasons": reasons_by_code,
+        "publish_drafts": args.publish_draft,
     }
-    if args.publish_draft:  # older portals reject the field
-        options["publish_drafts"] = args.publish_draft
-    return options
 
 
 def _compare(portal: PortalClient, file_set: FileSet) -> tuple[list[FileEntry], list[str]]:

@@ -15,7 +15,7 @@ class Source(TypedDict):
     text_hash: str
     has_uncommitted_changes: bool
     edited_in_portal: bool
-    deleted_at: NotRequired[str | None]
+    deleted_at: str | None
 
 
 class RemoteFile(TypedDict):

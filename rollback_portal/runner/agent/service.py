@@ -14,7 +14,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
-from rollback_portal.distribution import VERSION
+from rollback_portal.distribution import VERSION, is_older
 from rollback_portal.runner.agent.dispatcher import JobDispatcher
 from rollback_portal.runner.agent.execution import MAX_CLOCK_SKEW_SECONDS, JobExecutor
 from rollback_portal.runner.agent.journal import Journal
@@ -150,7 +150,7 @@ class RunnerService:
                 continue
 
             if not is_connected:
-                self._log_connection(response.get("now"))
+                self._log_connection(response.get("now"), str(response.get("version", "")))
                 notify_ready(f"Connected to {self._client.url} as “{self._name}”.", is_connected=True)
             # Report rollbacks made on this server first, so that the portal knows why a job finds another release.
             self._report_local_rollbacks()
@@ -169,7 +169,7 @@ class RunnerService:
         try:
             self._local_journal.report_pending(self._client)
         except (PortalError, OSError) as error:
-            logger.warning("Could not report a local rollback; retrying. An older portal needs an upgrade. %s", error)
+            logger.warning("Could not report a local rollback; retrying. %s", error)
             self._next_report_at = time.monotonic() + REPORT_RETRY_SECONDS
 
     def _accept_jobs(self, messages: list[object]) -> bool:
@@ -187,8 +187,14 @@ class RunnerService:
             raise PortalError("The response has no list of jobs.")
         return response
 
-    def _log_connection(self, portal_time: object) -> None:
+    def _log_connection(self, portal_time: object, portal_version: str) -> None:
         logger.info("Connected to %s as “%s” (version %s).", self._client.url, self._name, VERSION)
+        if is_older(portal_version, VERSION):
+            logger.warning(
+                "This runner is newer than the portal, which is not supported. Upgrade the portal, or install the "
+                "runner from %s/runner.pyz.",
+                self._client.url,
+            )
         if not isinstance(portal_time, int | float):
             return
         skew_seconds = time.time() - portal_time

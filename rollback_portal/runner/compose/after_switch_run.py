@@ -29,10 +29,6 @@ from rollback_portal.runner.targets.base import JobRejectedError
 VERSION_VARIABLE = "ROLLBACK_TARGET_VERSION"
 UNFINISHED_FILE = "unfinished-after-switch"  # names a switch's release until its command has succeeded
 CHANGED_MESSAGE = "The after_switch command or a file that it names has changed since the rollback was planned."
-UNPLANNED_WARNING = (
-    "The after_switch command does not run, because the portal is too old to show it. Run it on the server "
-    "afterwards, or upgrade the portal."
-)
 
 
 def require_approved_command(rollback: Rollback, fingerprint: str) -> None:

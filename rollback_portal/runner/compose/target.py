@@ -12,7 +12,6 @@ from pathlib import Path
 from rollback_portal.runner.compose import access, logs
 from rollback_portal.runner.compose.after_switch import AFTER_SWITCH_KEYS, AfterSwitchCommand, parse_after_switch
 from rollback_portal.runner.compose.after_switch_run import (
-    UNPLANNED_WARNING,
     AfterSwitchRun,
     read_unfinished_release,
     require_approved_command,
@@ -40,7 +39,7 @@ from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.databases.reading import read_catalogue
 from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Database, parse_databases
 from rollback_portal.runner.postgres import catalogue_query
-from rollback_portal.runner.protocol import LOGS_OPERATION, READ_LOGS_KEY, ComposeFeature, Job, JobResult, JobStatus
+from rollback_portal.runner.protocol import LOGS_OPERATION, READ_LOGS_KEY, Job, JobResult, JobStatus
 from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.runner.targets.access import AccessKind, AccessProblem
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
@@ -72,13 +71,12 @@ class ComposeTarget:
     status_cache: StatusCache = field(default_factory=StatusCache, compare=False, repr=False)
 
     def describe(self) -> dict[str, object]:
-        """Return the title, the URL, the directory, the time limit of a rollback, the features and the databases."""
+        """Return the title, the URL, the directory, the time limit of a rollback and the databases."""
         return {
             "title": self.title,
             "url": self.url,
             "timeout_seconds": self.timeout_seconds,
             "directory": str(self.settings.directory),
-            "features": [feature.value for feature in ComposeFeature],
             "databases": {database.id: {"engine": database.engine.value} for database in self.databases.values()},
             "after_switch": asdict(self.after_switch.summarise()) if self.after_switch else None,
             READ_LOGS_KEY: self.allows_logs,
@@ -231,8 +229,6 @@ class ComposeTarget:
             if rollback.after_switch:
                 data["after_switch"] = asdict(rollback.after_switch.summarise())
                 notes += [*rollback.after_switch.list_notes(), *JobImages.plan(rollback).list_notes()]
-            elif self.after_switch:
-                notes.append(("warning", UNPLANNED_WARNING))
             data["notes"] = [[level, context.mask(text)] for level, text in notes]
         except JobRejectedError as error:
             data["refusals"] = [context.mask(str(error))]

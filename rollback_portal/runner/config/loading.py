@@ -13,7 +13,7 @@ from pathlib import Path
 from rollback_portal.runner.compose import target as compose_target
 from rollback_portal.runner.protocol import Installation, Job, JobKind, JobResult
 from rollback_portal.runner.system.service_user import limit_file_access
-from rollback_portal.runner.targets import access, command, http, postgres, probes, script
+from rollback_portal.runner.targets import access, command, http, postgres, script
 from rollback_portal.runner.targets.base import ConfigurationError, JobContext, JobRejectedError, PreparedJob, Target
 
 TARGET_PARSERS: dict[JobKind, Callable[[str, Mapping[str, object]], Target]] = {
@@ -78,15 +78,7 @@ class Configuration:
         inventory: dict[str, dict[str, object]] = {}
         for (kind, name), target in self.targets.items():
             descriptions = inventory.setdefault(kind.value, {})
-            # The flags tell the portal which operations this version supports.
-            description = {**target.describe(), access.INVENTORY_FLAG: True}
-            if kind.has_releases:
-                description |= {
-                    probes.INVENTORY_FLAG: True,
-                    probes.OPTIONS_FLAG: True,
-                    probes.EDGE_FAILURES_FLAG: True,
-                    probes.HEADERS_FLAG: True,
-                }
+            description = dict(target.describe())
             if installation and kind.has_releases:  # for the commands in a printed playbook
                 description |= asdict(installation)
             descriptions[name] = description

@@ -81,7 +81,7 @@ class LocalJournal:
         """Send the entries that have ended, oldest first. Raises PortalError if any is not acknowledged.
 
         Safe to run concurrently, because the portal ignores an ID that it has already recorded. An entry stays
-        pending until a response names its ID, so that an older portal or a proxy cannot lose it.
+        pending until a response names its ID, so that a proxy cannot lose it.
         """
         rejection = None
         for path in self._list_paths(PENDING_SUFFIX):

@@ -15,7 +15,6 @@ from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobContext
 
 CHECK_OPERATION = "check_access"
-INVENTORY_FLAG = "checks_access"  # in each target's description; earlier runners reject the operation
 CHECK_TIMEOUT_SECONDS = 20.0
 MAX_SHEBANG_BYTES = 256
 PRIVATE_DIRECTORIES = ("/tmp", "/var/tmp")  # noqa: S108  # the unit's PrivateTmp hides the server's

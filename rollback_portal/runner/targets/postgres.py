@@ -43,7 +43,7 @@ class PostgresTarget:
 
     def describe(self) -> dict[str, object]:
         """Return the title and a feature flag. The database's name and address stay on the runner."""
-        return {"title": self.title, "reports_unreachable": True}
+        return {"title": self.title}
 
     def prepare(self, job: Job) -> PreparedJob:
         """Accept `check` and `catalogue`, which are read-only and have no arguments."""

@@ -31,10 +31,6 @@ from rollback_portal.runner.protocol import Job, JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 
 OPERATION = "probe"
-INVENTORY_FLAG = "probes_url"  # earlier versions lack it, and reject the operation
-OPTIONS_FLAG = "probe_options"  # earlier versions lack it, and ignore a job's `options`
-EDGE_FAILURES_FLAG = "probe_edge_failures"  # earlier versions report a bad certificate like a refused connection
-HEADERS_FLAG = "probe_headers"  # earlier versions ignore `secret_headers` in the options
 # Some frameworks let these replace the method or the path, which the runner restricts.
 OVERRIDE_HEADERS = frozenset(
     {"x-http-method", "x-http-method-override", "x-method-override", "x-original-url", "x-rewrite-url"}
@@ -44,7 +40,6 @@ METHODS = ("GET", "HEAD")
 HEADERS = {"User-Agent": "rollback-portal", "Accept": "*/*", "Accept-Encoding": "gzip", "Cache-Control": "no-cache"}
 BROWSER_HEADERS = {"Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"}
 TIMEOUT_SECONDS = 5.0
-BASIC_RESPONSE_BYTES = 64 * 1024  # the limit without `options`
 MAX_RESPONSE_BYTES = 2 * 1024 * 1024
 MAX_JOB_RESPONSE_BYTES = 10 * 1024 * 1024  # fits into a job's result as Base64
 MAX_COOKIE_LENGTH = 16 * 1024
@@ -104,7 +99,6 @@ class ProbeOutcome:
             case {"response": dict(response), **others}:
                 certificate = tls.Validity.from_json(others.get("certificate"))
                 return cls(RoutedResponse.from_json(response), certificate=certificate)
-            # An earlier runner sends no cause, and a later one may send one that this version does not know.
             case {"error": str(error), "edge_failure": str(cause)} if cause in list(EdgeFailure):
                 return cls(error=error, is_unknown=True, edge_failure=EdgeFailure(cause))
             case {"error": str(error), "is_unknown": bool(is_unknown)}:
@@ -116,9 +110,9 @@ def is_valid_cookie_header(value: str) -> bool:
     return len(value) <= MAX_COOKIE_LENGTH and is_valid_header_value(value)
 
 
-def get_read_limit(url_count: int, *, has_options: bool) -> int:
+def get_read_limit(url_count: int) -> int:
     """Return how many bytes of each response a job reads."""
-    return min(MAX_RESPONSE_BYTES, MAX_JOB_RESPONSE_BYTES // url_count) if has_options else BASIC_RESPONSE_BYTES
+    return min(MAX_RESPONSE_BYTES, MAX_JOB_RESPONSE_BYTES // url_count)
 
 
 def parse_url_or_none(text: str) -> Url | None:
@@ -180,7 +174,7 @@ class Prober:
             )
             for url, entry in zip(urls, options, strict=True)
         ]
-        max_bytes = get_read_limit(len(urls), has_options="options" in job.arguments)
+        max_bytes = get_read_limit(len(urls))
 
         tls_context = tls.create_context("") if base.scheme == "https" else None
         semaphore = self._semaphores[job.target]  # limits the concurrent jobs for this target

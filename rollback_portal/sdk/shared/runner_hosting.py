@@ -153,8 +153,6 @@ class RunnerHostingProvider(BaseHostingProvider):
     address_schemes = ()
     actions = ACTIONS
     lasting_effects: tuple[str, ...] = ()
-    # What older runners cannot do, by feature. Each text completes "The runner is too old to …".
-    runner_features: Mapping[str, str] = {}
 
     def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
         """Identify the target by its runner and its name."""
@@ -189,18 +187,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         ]
         message = f"Other releases available as rollback targets: {len(candidates) or 'none yet'}."
         findings.append(Finding("ok" if candidates else "warning", message, code="targets"))
-        if message := self.describe_missing_features(access, *self.runner_features):
-            findings.append(Finding("warning", message, code="runner-features"))
         return findings
-
-    def describe_missing_features(self, access: ConnectionConfig, *features: str) -> str:
-        """Return a message if the runner is too old for any of these features, or else "". Raises ProviderError."""
-        target = runner_jobs.describe_target(access, self.runner_kind, _get_target_name(access))
-        supported = target.get("features")
-        if not isinstance(supported, list):
-            supported = []
-        missing = [self.runner_features[feature] for feature in features if feature not in supported]
-        return f"The runner is too old to {', or to '.join(missing)}. {UPGRADE_INSTRUCTION}" if missing else ""
 
     def get_handler(self, action: str) -> ActionHandler:
         if action == DRAIN_RELEASE.name:
@@ -367,7 +354,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         try:
             configurations = data.get("configurations", {})
             deployments = tuple(_parse_release(release, configurations) for release in data["releases"][:MAX_RELEASES])
-            # Only Compose targets report these, and not on older runners.
+            # Only Compose targets report these.
             processes, dependencies = data.get("processes"), data.get("dependencies")
             rollout = data.get("rollout") or {}
             status = TargetStatus(
@@ -394,11 +381,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             # The runner names the pinned release only if it is not the running one, as after a failed rollback.
             pending_release = sanitise_text(pin_data.get("pending_release"))
             pinned_release = pending_release or status.current
-            # An older runner reports only a blocked release whose images have been pulled.
-            unserved_versions = {
-                entry.reference: entry.version for entry in deployments if entry.served_production is False
-            }
-            blocked_name = sanitise_text(pin_data.get("blocked_images", unserved_versions.get(blocked_release)))
+            blocked_name = sanitise_text(pin_data.get("blocked_images"))
             since = parse_timestamp(pin_data["since"])
             pin = ProductionPin(
                 pinned_release, since, str(pin_data["reason"]), is_hold=True, blocked_release=blocked_name
@@ -413,7 +396,7 @@ def _get_target_name(access: ConnectionConfig) -> str:
 
 
 def _build_arguments(call: ActionCall) -> dict[str, object]:
-    """Return the arguments of a switch's job. Unset ones are left out, because older runners reject them."""
+    """Return the arguments of a switch's job. Unset ones are left out, as a runner rejects any it does not know."""
     names = [parameter.name for parameter in SWITCH_OPTIONS]
     options = {name: call.parameters[name] for name in names if call.parameters.get(name)}
     return {"release": call.parameters["deployment"], **options}

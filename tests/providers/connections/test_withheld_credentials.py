@@ -24,6 +24,7 @@ from apps.providers.models import Connection, RunnerJob
 from apps.providers.runners import lifecycle as runners
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.distribution import VERSION
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.adapters.support.raw import respond_with
@@ -95,7 +96,7 @@ def connect(admin, provider, settings, credentials, **fields):
 
 
 def enrol(runner, by):
-    return runners.enrol(runners.renew_enrolment_token(runner, by=by)[1], hostname="other", version="1")[0]
+    return runners.enrol(runners.renew_enrolment_token(runner, by=by)[1], hostname="other", version=VERSION)[0]
 
 
 def test_new_server_receives_nothing_until_a_second_user_approves(admin, approver, connection, serve):

@@ -291,7 +291,7 @@ def test_output_that_an_older_runner_did_not_mask_is_not_stored(transactional_db
 
 
 def test_plan_warns_that_an_older_runner_may_miss_an_edited_file(team, shop):
-    Runner.objects.update(inventory={"compose": {"shop": {**shop.target.describe(), "features": []}}})
+    Runner.objects.update(version="0.11.0")
 
     warnings = [finding["text"] for finding in propose(team)["findings"] if finding["level"] == "warning"]
 

@@ -104,12 +104,11 @@ def test_hanging_command_is_stopped_and_stays_due(shop):
     assert shop.run_job("status").data["unfinished_release"]
 
 
-def test_older_portal_is_told_that_the_command_does_not_run(shop):
+def test_command_that_is_not_in_the_plan_does_not_run(shop):
     shop.deploy_both()
 
-    plan = shop.roll_back()
+    shop.roll_back()
 
-    assert "The after_switch command does not run" in plan["text"]
     assert shop.results[-1].message.endswith("The after_switch command was not in the plan, so it did not run.")
     assert (shop.results[-1].data, shop.web["version"]) == ({}, "1.0")
 

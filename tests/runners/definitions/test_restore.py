@@ -11,7 +11,6 @@ from datetime import UTC, datetime
 
 import pytest
 
-from rollback_portal.adapters.compose.provider import Compose
 from rollback_portal.runner.compose.ports import Port, list_listening_ports, parse_ports
 from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.targets.base import JobRejectedError
@@ -355,13 +354,6 @@ def test_command_in_the_compose_file_is_restored_when_nothing_else_differs(shop)
     shop.roll_back(good)
 
     assert (shop.up()["current"], shop.web["command"]) == (good, "serve")
-
-
-def test_plan_says_that_an_older_runner_compares_nothing():
-    [(level, text)] = Compose().list_preflight_notes({"notes": []})
-
-    assert (level, "Upgrade the runner" in text) == ("warning", True)
-    assert Compose().list_preflight_notes({"notes": [], "definition_changes": []}) == ()
 
 
 def test_compose_reads_ports_as_they_are_written(shop):

@@ -1,4 +1,4 @@
-"""A released runner rolls a Compose project back, and the current one continues from its history."""
+"""The latest released runner rolls a Compose project back, and the current one continues from its history."""
 
 from __future__ import annotations
 
@@ -6,13 +6,12 @@ import sys
 
 import pytest
 from django.urls import reverse
-from packaging.version import Version
 
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
 from tests.accounts.factories import PersonFactory
 from tests.compose.engine_specs import SYSTEM_DOCKER
-from tests.released.conftest import release
+from tests.released.conftest import latest_release
 from tests.runners.docker.host import build_service
 from tests.runners.docker.portal_team import poll
 from tests.runners.processes import MODULE_COMMAND, RunnerProcess
@@ -20,18 +19,18 @@ from tests.runners.team import RunnerTeam
 from tests.support.clients import sign_in
 from tests.support.waiting import wait_until
 
-__all__ = ["release"]
+__all__ = ["latest_release"]
 
-pytestmark = pytest.mark.engines(SYSTEM_DOCKER)  # the only engine that earlier versions supported
+pytestmark = pytest.mark.engines(SYSTEM_DOCKER)
 
 
-def test_released_runner_and_its_history_still_roll_back(release, project, portal_url, fast_engine, tmp_path):
-    release.require("runner.pyz")
-    compares_ports = Version(release.load("release.json")["version"]) >= Version("0.10.0")
+def test_released_runner_and_its_history_still_roll_back(latest_release, project, portal_url, fast_engine, tmp_path):
     project.write_services(web=build_service("shop:${TAG}"))
     team = RunnerTeam.create(portal_url, "shop")
     config = f"[compose.shop]\n{project.format_settings()}"
-    runner = RunnerProcess(tmp_path, config, team.variables, (sys.executable, "-I", str(release.path("runner.pyz"))))
+    runner = RunnerProcess(
+        tmp_path, config, team.variables, (sys.executable, "-I", str(latest_release.path("runner.pyz")))
+    )
 
     def deploy(version):
         project.import_image(f"shop:{version}", version)
@@ -40,7 +39,6 @@ def test_released_runner_and_its_history_still_roll_back(release, project, porta
         poll()
 
     def roll_back(version):
-        """Return the plan's findings."""
         response = team.propose(target=version, reason="It served well")
         assert response.status_code == 201, response.text
         run = response.json()
@@ -53,20 +51,19 @@ def test_released_runner_and_its_history_still_roll_back(release, project, porta
 
         wait_until(has_succeeded, timeout=60)
         assert (project.get_version(), run["risks"]) == (version, [])
-        return str(run["findings"])
 
     try:
         runner.start()
         team.connect("compose")
         for version in ("1.0", "2.0", "3.0"):
             deploy(version)
-        assert ("too old to compare ports" in roll_back("2.0")) is not compares_ports
+        roll_back("2.0")
         commander = PersonFactory(organisation=team.organisation, roles=["incident-commander"])
         response = sign_in(commander, force=True).get(reverse("rollbacks:container_logs", args=[poll().pk]))
         assert "install --read-logs" in response.context["refusal"].command
 
         runner.program = MODULE_COMMAND
         runner.restart()
-        assert ("were not compared" in roll_back("1.0")) is not compares_ports
+        roll_back("1.0")
     finally:
         runner.kill()

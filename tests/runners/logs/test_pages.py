@@ -25,6 +25,7 @@ from apps.providers.runners.job_waiter import JobWaiter
 from apps.rollbacks import events
 from apps.rollbacks.progress import container_logs
 from apps.timeline.models import Event
+from rollback_portal.distribution import VERSION
 from rollback_portal.runner.protocol import ContainerLog, JobResult, JobStatus, LogLine, ProjectLogs
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
 from tests.approvals.baseline import approve_configuration
@@ -195,11 +196,9 @@ def test_refusals_name_a_remedy_and_record_no_read(host, monkeypatch):
     assert get_refusal() == ("rate_limited", "")
     host.report(read_logs=False)
     assert get_refusal() == ("no_consent", "sudo python3 /usr/local/bin/runner.pyz install --read-logs")
-    host.report()
-    code, command = get_refusal()
-    assert code == "runner_outdated"
-    assert command.endswith("/runner.pyz && sudo python3 ~/runner.pyz install --read-logs")
-    Runner.objects.update(inventory={})
+    Runner.objects.update(version="0.10.0")
+    assert get_refusal() == ("runner_outdated", "")
+    Runner.objects.update(inventory={}, version=VERSION)
     assert get_refusal() == ("unknown_project", "")
     set_last_seen(host.runner, seconds_ago=600)
     assert get_refusal() == ("runner_unavailable", container_logs.RUNNER_STATUS_COMMAND)

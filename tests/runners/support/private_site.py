@@ -63,7 +63,7 @@ class SiteHandler(BaseHTTPRequestHandler):
         self.server.paths.append(self.path)
         self.server.request_headers.append(self.headers)
         self.server.is_responsive.wait()
-        body = b"x" * 70_000 if self.path.endswith("/large") else self.server.render(self.headers)
+        body = b"x" * 3_000_000 if self.path.endswith("/large") else self.server.render(self.headers)
         has_cookie = self.server.cookie in self.headers.get("Cookie", "").split("; ") and self.server.cookie
         if self.path in self.server.redirects and not has_cookie:
             self.send_response(302)

@@ -16,10 +16,10 @@ SECRET = "s3cret"
 class Shop:
     """A project whose `web` takes its tag from `.env`."""
 
-    def __init__(self, tmp_path):
+    def __init__(self, tmp_path, clock=None):
         self.directory = tmp_path / "shop"
         self.hold_path = self.directory / "compose.override.yaml"
-        self.engine = FakeEngine(self.directory, tmp_path / "state", clock=datetime.now(UTC))
+        self.engine = FakeEngine(self.directory, tmp_path / "state", clock=clock or datetime.now(UTC))
         for directory in (self.directory, self.engine.state_directory, tmp_path / "bin"):
             directory.mkdir()
         (tmp_path / "bin/docker").touch(0o755)

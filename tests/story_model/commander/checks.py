@@ -48,7 +48,7 @@ def check_known_cause_is_named_everywhere(world: CommanderWorld, reading: Readin
 
 def check_next_step_is_shared(world: CommanderWorld, reading: Reading) -> None:
     """The command and a failure's email quote the API's next step, and the pages offer no other."""
-    step, decision = reading.readiness.get("next_step"), reading.readiness["decision"]  # older portals omit the step
+    step, decision = reading.readiness.get("next_step"), reading.readiness["decision"]
     if not step:
         return
     reports = [email for email in reading.emails if decision and decision["title"] in email.text]

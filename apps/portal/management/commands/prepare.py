@@ -25,6 +25,8 @@ from apps.portal.database.grants import grant_privileges
 from apps.portal.database.pooler_check import detect_pooler, open_raw_connection
 from apps.portal.database.version import require_supported_version
 from apps.portal.warm_up import warm_up
+from apps.providers.models import Runner
+from apps.providers.runners import describe_unsupported_version, track_version
 from apps.rollbacks.engine import cluster_identity, known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys
 from rollback_portal.instance import start_gate
@@ -97,10 +99,18 @@ class Command(BaseCommand):
             create_missing_rules(organisation)
         legacy_autosaves.migrate_all()
         self.finish_interrupted_restore()
+        self.report_runner_versions()
         if demo:
             from apps.demo.seed import seed
 
             seed()
+
+    def report_runner_versions(self) -> None:
+        """Name the unsupported runners. They do not block the upgrade, because their replacement is downloaded here."""
+        for runner in Runner.objects.filter(revoked_at=None).select_related("organisation").order_by("name"):
+            track_version(runner)
+            if problem := describe_unsupported_version(runner):
+                self.stderr.write(f"In {runner.organisation.slug}: {problem}")
 
     def finish_interrupted_restore(self) -> None:
         """Freeze rollbacks and reapply revocations if a `restore` command ended before it did so."""

@@ -5,7 +5,6 @@ They read only stored results, and call no provider.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 from apps.accounts.models import Organisation, ScimUser
@@ -13,7 +12,8 @@ from apps.deployments.models import Environment
 from apps.detection.models import Alert
 from apps.providers.connections.findings import parse_findings
 from apps.providers.models import Connection, Runner
-from rollback_portal.distribution import VERSION
+from apps.providers.runners import describe_unsupported_version
+from rollback_portal.distribution import VERSION, is_older
 from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 from rollback_portal.text import format_count
 
@@ -21,15 +21,13 @@ from rollback_portal.text import format_count
 def check_runner_versions(organisation: Organisation) -> Iterator[str]:
     runners = Runner.objects.filter(organisation=organisation, revoked_at=None).exclude(enrolled_at=None)
     for runner in runners.order_by("name"):
-        if _parse_version(runner.version) < _parse_version(VERSION):
+        if problem := describe_unsupported_version(runner):
+            yield problem
+        elif is_older(runner.version, VERSION):
             yield (
                 f"The runner “{runner}” is older than {VERSION}, so it may misjudge a release's health or schema. "
                 f"{UPGRADE_INSTRUCTION}"
             )
-
-
-def _parse_version(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"[0-9]+", version)[:3]]
 
 
 def check_service_roles(organisation: Organisation) -> Iterator[str]:

@@ -102,7 +102,7 @@ class RollbackAhead(ResponseSchema):
 
 
 class RollbackUnavailableRunner(ResponseSchema):
-    """A runner that is not online, and the unfinished steps that need it."""
+    """A runner that is not online or is outdated, and the unfinished steps that need it."""
 
     id: UUID
     name: str
