@@ -54,6 +54,7 @@ def start_polling(**_: object) -> None:
     connection_pool.install(MAX_PREPARED_STATEMENTS)
     django.setup()
     # These modules can only be imported once Django is set up.
+    from apps.portal.database.startup import wait_for_migrations
     from apps.portal.monitoring import worker_watchdog
     from apps.portal.warm_up import warm_up
     from apps.providers.connections.listeners import run_listeners
@@ -62,6 +63,7 @@ def start_polling(**_: object) -> None:
     settings.SERVES_API = False
     warm_up("tasks")
     start_gate.wait_for_release()
+    wait_for_migrations()
     poller = Poller()
     poller.start()
     worker_watchdog.start(poller)

@@ -15,6 +15,7 @@ from psycopg import pq
 from psycopg.conninfo import make_conninfo
 
 from apps.timeline.isolation.row_security import reset_pooled_connection
+from rollback_portal.application_name import build_application_name
 from rollback_portal.distribution import format_command
 from rollback_portal.timeouts import get_timeout_scale
 from rollback_portal.url_settings import InvalidUrlError, normalise_url
@@ -333,6 +334,7 @@ def build_database_config(url: str, name: str = "DATABASE_URL") -> dict[str, Any
     )
     # Postgres uses the last value of a parameter, so the URL overrides only the defaults that it names.
     options["options"] = f"{server_options} {options.get('options', '')}".rstrip()
+    options["application_name"] = build_application_name(str(options.get("application_name", "")))
     options.setdefault("tcp_user_timeout", 10000)  # milliseconds
     # The same few hundred statements recur, so prepare them: Postgres then plans each once per connection.
     options.setdefault("server_side_binding", True)

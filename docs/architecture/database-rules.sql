@@ -2697,7 +2697,7 @@ CREATE OR REPLACE FUNCTION public.rollbacks_schema_epoch()
  RETURNS integer
  LANGUAGE sql
  IMMUTABLE
-AS $function$SELECT 4$function$;
+AS $function$SELECT 5$function$;
 
 CREATE OR REPLACE FUNCTION public.set_step_approval_requirement()
  RETURNS trigger

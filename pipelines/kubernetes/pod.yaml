@@ -1,5 +1,5 @@
 # Shared pod settings. Each pod prepares the database before it starts, one pod at a time. This is fast when there is
-# nothing to migrate, and the previous version keeps running meanwhile.
+# nothing to migrate. It refuses to migrate under the previous version, so scale both Deployments to zero to upgrade.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: every}

@@ -10,6 +10,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 from django.test import Client
 
+from apps.core.schema_version import list_migration_files
 from apps.portal.monitoring import health
 
 pytestmark = pytest.mark.core
@@ -40,7 +41,7 @@ def test_without_worker_only_pages_are_ready(db: None) -> None:
 def test_unapplied_migration_is_reported(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "_migrations_confirmed", [])
     loader = MigrationLoader(connection)
-    assert health._list_migration_files() == set(loader.disk_migrations) <= set(loader.applied_migrations)
+    assert list_migration_files() == set(loader.disk_migrations) <= set(loader.applied_migrations)
     ((app, name),) = loader.graph.leaf_nodes("sessions")
     MigrationRecorder(connection).record_unapplied(app, name)
     assert Client().get("/readyz").json()["blockers"] == ["migrations_missing"]

@@ -22,6 +22,7 @@ from apps.portal.database.functions import (
     list_declared_functions,
     list_missing_functions,
 )
+from apps.portal.management.commands.prepare import drop_unused_functions
 from apps.portal.monitoring import doctor, health
 from apps.timeline.isolation import row_security
 from tests.accounts.factories import OrganisationFactory
@@ -134,6 +135,17 @@ def test_edited_expression_needs_a_new_function_and_keeps_the_old_one(db: None) 
     run_migrate()
 
     assert (evaluate(previous, organisation), evaluate(edited, organisation)) == ("previous", "edited")
+
+
+def test_prepare_drops_only_the_generated_functions_of_other_versions(db: None) -> None:
+    previous = declare_constant("previous")
+    create_functions("default", [previous])
+    with connection.cursor() as cursor:
+        cursor.execute("CREATE FUNCTION orm_of_the_operator() RETURNS integer RETURN 1")
+        drop_unused_functions("default")
+        cursor.execute("SELECT to_regproc(%s), orm_of_the_operator()", [previous.name])
+        assert cursor.fetchone() == (None, 1)
+    assert list_missing_functions("default") == []
 
 
 def test_column_that_a_function_reads_can_be_altered(db: None) -> None:

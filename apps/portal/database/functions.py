@@ -1,7 +1,4 @@
-"""Creates the database functions that the apps declare with `@database_function`.
-
-Functions of other versions are never dropped, so those versions keep working during an upgrade and after a revert.
-"""
+"""Creates the database functions that the apps declare with `@database_function`, and drops the unused ones."""
 
 from __future__ import annotations
 
@@ -10,7 +7,7 @@ from importlib import import_module
 
 from django.db import connections, transaction
 
-from apps.core.database_functions import DatabaseFunction
+from apps.core.database_functions import NAME_PREFIX, DatabaseFunction
 
 DECLARING_MODULES = (
     "apps.dashboard.environment_rows",
@@ -27,6 +24,11 @@ DECLARING_MODULES = (
     "apps.portal.navigation.usage",
 )
 EXISTING_NAMES_SQL = "SELECT proname FROM pg_proc WHERE proname = ANY(%s) AND pg_function_is_visible(oid)"
+UNUSED_SIGNATURES_SQL = """
+SELECT oid::regprocedure::text FROM pg_proc
+WHERE pronamespace = to_regnamespace(current_schema()) AND proname ~ %s AND proname <> ALL(%s)
+"""
+GENERATED_NAME_PATTERN = f"^{NAME_PREFIX}.+_[0-9a-f]{{16}}$"
 
 
 def list_declared_functions() -> list[DatabaseFunction]:
@@ -51,3 +53,17 @@ def create_functions(alias: str, functions: Sequence[DatabaseFunction]) -> None:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtext('database_functions'))")  # concurrent callers take turns
         for function in functions:
             cursor.execute(f"CREATE OR REPLACE FUNCTION {function.name}{function.definition}")
+
+
+def list_unused_functions(alias: str) -> list[str]:
+    """Return the signatures of the generated functions that this version does not declare."""
+    names = [function.name for function in list_declared_functions()]
+    with connections[alias].cursor() as cursor:
+        cursor.execute(UNUSED_SIGNATURES_SQL, [GENERATED_NAME_PATTERN, names])
+        return [signature for (signature,) in cursor.fetchall()]
+
+
+def drop_functions(alias: str, signatures: Sequence[str]) -> None:
+    """Drop the functions. `alias` must connect as the owner of the schema."""
+    with connections[alias].cursor() as cursor:
+        cursor.execute(f"DROP FUNCTION IF EXISTS {', '.join(signatures)}")

@@ -1,4 +1,4 @@
-"""ASGI lifespan of a web process: the key check at startup and graceful shutdown.
+"""ASGI lifespan of a web process: the checks at startup and graceful shutdown.
 
 A load balancer needs time to notice that a process is stopping. For UVICORN_TIMEOUT_LAME_DUCK seconds `/readyz` returns
 503 while all other requests are served normally. Then the server closes and open streams end, so their pages reconnect
@@ -19,6 +19,7 @@ from types import FrameType
 from django.db import DatabaseError, connections
 
 from apps.core.database_errors import log_database_error
+from apps.core.schema_version import NewerDatabaseError, require_known_migrations
 from apps.providers.runners.long_polls import end_long_polls
 from apps.rollbacks.engine import known_keys
 from apps.timeline.live.hub import close_all_streams
@@ -38,7 +39,7 @@ def is_shutting_down() -> bool:
 async def handle_lifespan(
     receive: Callable[[], Awaitable[object]], send: Callable[[dict[str, str]], Awaitable[None]]
 ) -> None:
-    """Handle the ASGI lifespan protocol: fail startup on mismatched keys and install the signal handlers."""
+    """Handle the ASGI lifespan protocol: check the database at startup and install the signal handlers."""
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(thread_watchdog.handle_loop_exception)
     await receive()  # lifespan.startup
@@ -57,14 +58,15 @@ async def handle_lifespan(
 
 
 def _get_startup_error() -> str:
-    """Return an error if this process's secret keys differ from those registered in the database, otherwise "".
+    """Return an error if the database is newer than this version or has other secret keys registered, otherwise "".
 
-    If Postgres is down, the process starts anyway and `/readyz` compares the keys later.
+    If Postgres is down, the process starts anyway and `/readyz` checks both later.
     """
     try:
+        require_known_migrations()
         known_keys.register_keys(check_instance=True)
-    except known_keys.KeyMismatchError as keys_error:
-        return f"{keys_error} Nothing was started."
+    except (NewerDatabaseError, known_keys.KeyMismatchError) as refusal:
+        return f"{refusal} Nothing was started."
     except DatabaseError as error:
         log_database_error(logger, error, "Comparing keys at startup")
     finally:

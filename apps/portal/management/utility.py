@@ -1,8 +1,10 @@
-"""Django's command dispatcher, extended to warm up before a command that writes to the database."""
+"""Django's command dispatcher, extended to refuse a newer database and to warm up before a command that writes."""
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, ManagementUtility, get_commands
+
+from apps.portal.database.startup import exit_if_database_is_newer
 
 # These load nothing inside a transaction, so they start faster without the warm-up; tests/portal/test_warm_up.py
 # checks those that write. New commands get the warm-up by default. `prepare` warms up only if there is data,
@@ -10,6 +12,8 @@ from django.core.management import BaseCommand, ManagementUtility, get_commands
 SKIP_WARM_UP = frozenset(
     {"audit", "backup", "doctor", "examples", "faults", "freeze", "prepare", "restore", "setup-link", "token"}
 )
+# An upgrade is reverted with `backup` and `restore`. The others check the database themselves, or use none.
+SKIP_SCHEMA_CHECK = frozenset({"backup", "doctor", "examples", "faults", "migrate", "prepare", "restore"})
 
 
 class PortalUtility(ManagementUtility):
@@ -28,6 +32,8 @@ class PortalUtility(ManagementUtility):
         wants_help = is_help_command or has_help_option
         if needs_warm_up or subcommand in ("prepare", "restore"):  # which warm up themselves
             settings.SERVES_API = False
+        if is_project_command and subcommand not in SKIP_SCHEMA_CHECK and not wants_help:
+            exit_if_database_is_newer()
         if needs_warm_up and not wants_help:
             from apps.portal.warm_up import warm_up  # imports models, so it needs django.setup()
 

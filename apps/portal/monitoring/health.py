@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 import logging
-import pkgutil
 import time
 from dataclasses import dataclass
 
 import redis
-from django.apps import apps
 from django.conf import settings
 from django.contrib.auth.decorators import login_not_required
 from django.db import DatabaseError, connection
-from django.db.migrations.executor import MigrationExecutor
-from django.db.migrations.recorder import MigrationRecorder
 from django.http import HttpRequest, JsonResponse
 
 from apps.core.database_errors import log_database_error
+from apps.core.schema_version import has_pending_migrations, list_newer_migrations
 from apps.demo.access import load_progress
 from apps.portal.database.functions import list_missing_functions
 from apps.portal.database.version import version_error
@@ -63,8 +60,8 @@ class HealthReport:
             return self.engine.list_blockers()
         if self.database != "up":
             return [f"database_{self.database}"]
-        if self.migrations == "missing":
-            return ["migrations_missing"]
+        if self.migrations in ("missing", "newer"):
+            return [f"migrations_{self.migrations}"]
         if self.keys == "other":  # the database has different keys registered
             return ["keys_mismatch"]
         return ["database_error"]
@@ -112,6 +109,9 @@ def check_health() -> HealthReport:
             return report
         report.database = "up"
 
+        if list_newer_migrations():
+            report.migrations = "newer"
+            return report
         if not _is_migrated():
             report.migrations = "missing"
             return report
@@ -148,27 +148,10 @@ def _serialize_engine_status(engine: EngineStatus | None) -> dict[str, object]:
 def _is_migrated() -> bool:
     """Return True if all migrations are applied and all database functions exist. A positive result is cached."""
     if not _migrations_confirmed:
-        if _has_unapplied_migrations() or list_missing_functions(connection.alias):
+        if has_pending_migrations() or list_missing_functions(connection.alias):
             return False
         _migrations_confirmed.append(True)  # a module-level list used as a flag
     return True
-
-
-def _has_unapplied_migrations() -> bool:
-    """Return True if `migrate` has work to do. The migrations are imported only if one of them is not recorded."""
-    if _list_migration_files() <= MigrationRecorder(connection).applied_migrations().keys():
-        return False
-    executor = MigrationExecutor(connection)
-    return bool(executor.migration_plan(executor.loader.graph.leaf_nodes()))
-
-
-def _list_migration_files() -> set[tuple[str, str]]:
-    """Return the app label and name of every module in an app's `migrations` package."""
-    return {
-        (app.label, module.name)
-        for app in apps.get_app_configs()
-        for module in pkgutil.iter_modules([f"{app.path}/migrations"])
-    }
 
 
 def _has_known_keys() -> bool:

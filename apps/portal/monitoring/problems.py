@@ -37,6 +37,7 @@ BLOCKERS = {
     "database_error": PortalProblem("database", "a database query failed", "Read the web process's log."),
     "database_read_only": PortalProblem("database", "the portal's database is read-only", RUN_DOCTOR),
     "migrations_missing": PortalProblem("database", "the portal's database is not migrated", RUN_DOCTOR),
+    "migrations_newer": PortalProblem("database", "a newer version has migrated the portal's database", RUN_DOCTOR),
     "writes_failing": PortalProblem("database", "the portal's database cannot write", "Check its disk and log."),
     "keys_mismatch": PortalProblem("keys", "the portal's keys do not match its database", RUN_DOCTOR),
     "disk_full": PortalProblem("disk_full", "the portal's disk is full", FREE_SPACE),

@@ -25,6 +25,7 @@ from django.db.models.functions import Now
 from apps.core.clock import database_now
 from apps.core.database_errors import log_database_error
 from apps.core.periodic_tasks import list_periodic_tasks
+from apps.core.schema_version import NewerDatabaseError, require_known_migrations
 from apps.rollbacks.engine import known_keys, loop, periodic, restore_guard, shared_settings, task_health
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.rollbacks.engine.self_test import SelfTestScheduler
@@ -110,7 +111,7 @@ class Poller:
         connection_created.disconnect(self.connection_guard.verify)
 
     def _poll_loop(self) -> None:
-        """Poll for due runs until stopped. Errors are retried, but a key mismatch shuts the worker down."""
+        """Poll for due runs until stopped. Errors are retried, but other keys or a newer database end the worker."""
         while not self.stopping.is_set():
             self.polled_at = time.monotonic()
             try:
@@ -118,7 +119,7 @@ class Poller:
             except DatabaseError as error:
                 self.database_verified = False  # it may come back restored from a backup
                 log_database_error(logger, error, "Polling for due rollbacks")
-            except known_keys.KeyMismatchError as mismatch:
+            except (known_keys.KeyMismatchError, NewerDatabaseError) as mismatch:
                 logger.critical("%s Shutting down this worker.", mismatch)
                 os.kill(os.getpid(), signal.SIGTERM)
                 return
@@ -134,6 +135,7 @@ class Poller:
         """Write a heartbeat if one is due, and hand the due runs to the thread pool."""
         is_startup_or_reconnect = not self.database_verified
         if is_startup_or_reconnect:
+            require_known_migrations()
             known_keys.register_keys()  # raises if this process's secret keys differ from the installation's
         if time.monotonic() >= self.next_heartbeat_at:
             write_heartbeat()

@@ -365,4 +365,4 @@ def list_overdue_seconds() -> list[float]:
 
 
 # Increment this, and the matching database row, in every migration after which older code must not take runs.
-SCHEMA_EPOCH = 4
+SCHEMA_EPOCH = 5

@@ -1,15 +1,18 @@
-"""Django's `migrate`, with a check of the Postgres version, a schema baseline and generated database functions."""
+"""Django's `migrate`, with checks of the server and its users, a schema baseline and generated database functions."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
 from django.core.management.commands import migrate
 from django.db import connections
-from django.db.migrations.executor import MigrationExecutor
 
+from apps.core.schema_version import has_pending_migrations, require_known_migrations
 from apps.portal.database.functions import create_functions, list_missing_functions
+from apps.portal.database.other_versions import require_other_versions_stopped
 from apps.portal.database.schema_baseline import load_baseline
 from apps.portal.database.version import require_supported_version
 from rollback_portal.distribution import format_command
@@ -38,19 +41,46 @@ class Command(migrate.Command):
 
     def handle(self, *args: str, **options: Any) -> None:
         """Check the server version, load the baseline if the database is empty, migrate, and create the functions."""
+        self.database = options["database"]
         require_supported_version(options["database"])
         applies_migrations = not any(options[name] for name in NO_MIGRATION_OPTIONS)
         if applies_migrations:
+            require_known_migrations(options["database"])
             require_schema_privileges(options["database"], has_target=bool(options["migration_name"]))
+            if has_pending_migrations(options["database"]):
+                require_other_versions_stopped(options["database"])
         # The baseline is an SQL snapshot of the migrated schema. Options such as --plan and --fake rule it out.
         use_baseline = not any(options[name] for name in SKIP_BASELINE_OPTIONS)
         if use_baseline:
             was_loaded = load_baseline(options["database"])
             if was_loaded and options["verbosity"]:
                 self.stdout.write("Loaded the schema baseline.")
-        super().handle(*args, **options)
+        with allow_long_statements(self.database):
+            super().handle(*args, **options)
         if applies_migrations:
             create_functions(options["database"], list_missing_functions(options["database"]))
+
+    def migration_progress_callback(self, action: str, migration: Any = None, fake: bool = False) -> None:
+        """`restore` migrates in one transaction, where Postgres cannot alter a table that has deferred checks."""
+        if action == "apply_start":
+            connection = connections[self.database]
+            if connection.in_atomic_block:
+                connection.check_constraints()
+        super().migration_progress_callback(action, migration, fake)
+
+
+@contextmanager
+def allow_long_statements(alias: str) -> Iterator[None]:
+    """Lift the portal's timeouts. A migration can rewrite a large table, or have to wait for a running `pg_dump`."""
+    connection = connections[alias]
+    if connection.in_atomic_block:  # the caller's transaction has its own timeouts
+        yield
+        return
+    with connection.cursor() as cursor:
+        cursor.execute("SET statement_timeout = 0; SET lock_timeout = '10min'")
+    yield
+    with connection.cursor() as cursor:
+        cursor.execute("RESET statement_timeout; RESET lock_timeout")
 
 
 def require_schema_privileges(alias: str, *, has_target: bool) -> None:
@@ -60,8 +90,7 @@ def require_schema_privileges(alias: str, *, has_target: bool) -> None:
         (can_migrate,) = cursor.fetchone()
     if can_migrate:
         return
-    executor = MigrationExecutor(connections[alias])
-    if has_target or executor.migration_plan(executor.loader.graph.leaf_nodes()) or list_missing_functions(alias):
+    if has_target or has_pending_migrations(alias) or list_missing_functions(alias):
         raise CommandError(
             "This database role cannot change the schema. Nothing was changed. "
             f"Run `{format_command('portal prepare')}`, which migrates as the owner role. "

@@ -15,13 +15,16 @@ from django.db.migrations.loader import MigrationLoader
 
 from apps.accounts.models import Organisation
 from apps.approvals.rules.standard_rules import create_missing_rules
+from apps.core.schema_version import require_known_migrations
 from apps.demo import people
 from apps.people.sign_in import first_administrator
 from apps.playbooks import legacy_autosaves
 from apps.playbooks.shipped import publish_applicable
 from apps.portal.backup.restore_lock import is_restore_running
 from apps.portal.backup.revocations import journal
+from apps.portal.database.functions import drop_functions, list_unused_functions
 from apps.portal.database.grants import grant_privileges
+from apps.portal.database.other_versions import find_running_processes
 from apps.portal.database.pooler_check import detect_pooler, open_raw_connection
 from apps.portal.database.version import require_supported_version
 from apps.portal.warm_up import warm_up
@@ -33,7 +36,7 @@ from rollback_portal.instance import start_gate
 
 
 class Command(BaseCommand):
-    """`prepare [--demo] [--new-keys] [--single-node] [--setup-link]`. Idempotent; an older version may be running."""
+    """`prepare [--demo] [--new-keys] [--single-node] [--setup-link]`. Idempotent."""
 
     help = (
         "Run migrations as the owner role, grant privileges to the application role, and install the default "
@@ -65,6 +68,7 @@ class Command(BaseCommand):
         require_direct_connection()
         require_supported_version(owner_alias)
         with hold_prepare_lock(owner_alias):
+            require_known_migrations(owner_alias)
             require_upgradable_schema(owner_alias)
             require_matching_mode(owner_alias, demo=options["demo"])
             # With a single machine, changed keys are intentional.
@@ -78,6 +82,7 @@ class Command(BaseCommand):
     def _prepare(self, owner_alias: str, *, demo: bool, new_keys: bool, single_node: bool) -> None:
         """Migrate the schema, register this machine's keys, and install the default playbooks and rules."""
         call_command("migrate", database=owner_alias, interactive=False, verbosity=0)
+        drop_unused_functions(owner_alias)
         call_command("createcachetable", database=owner_alias, verbosity=0)
         if owner_alias == "owner":  # a separate role owns the schema, so the application role needs grants
             grant_privileges(owner_alias)
@@ -113,7 +118,7 @@ class Command(BaseCommand):
                 self.stderr.write(f"In {runner.organisation.slug}: {problem}")
 
     def finish_interrupted_restore(self) -> None:
-        """Freeze rollbacks and reapply revocations if a `restore` command ended before it did so."""
+        """Freeze rollbacks and reapply revocations if the `restore` of a version up to 0.11.0 ended half-way."""
         if journal.is_restore_unfinished() and not is_restore_running():
             # Imported here, because it loads most apps and would slow down every start.
             from apps.portal.backup.revocations.reapply import reapply_revocations
@@ -130,6 +135,13 @@ def hold_prepare_lock(owner_alias: str) -> Iterator[None]:
         lock_connection.execute("SET lock_timeout = 0")
         lock_connection.execute("SELECT pg_advisory_lock(hashtext('prepare'))")
         yield
+
+
+def drop_unused_functions(owner_alias: str) -> None:
+    """Drop the generated functions of other versions, unless one with the same migrations is still running."""
+    signatures = list_unused_functions(owner_alias)
+    if signatures and not find_running_processes(owner_alias):
+        drop_functions(owner_alias, signatures)
 
 
 def require_direct_connection() -> None:

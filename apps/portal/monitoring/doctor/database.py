@@ -10,6 +10,7 @@ from django.db.migrations.executor import MigrationExecutor
 from psycopg.conninfo import make_conninfo
 
 from apps.core.clock import database_now
+from apps.core.schema_version import NewerDatabaseError, require_known_migrations
 from apps.portal.backup.revocations import journal
 from apps.portal.database.clock_jumps import describe_jump
 from apps.portal.database.functions import list_missing_functions
@@ -130,6 +131,10 @@ def check_database_role() -> Iterator[Finding]:
 
 
 def check_migrations() -> Finding:
+    try:
+        require_known_migrations()
+    except NewerDatabaseError as error:
+        return Finding(ERROR, str(error))
     executor = MigrationExecutor(connection)
     unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
     if unapplied:

@@ -1,0 +1,1 @@
+CREATE OR REPLACE FUNCTION rollbacks_schema_epoch() RETURNS integer LANGUAGE sql IMMUTABLE AS $$SELECT 5$$;
