@@ -33,6 +33,28 @@ def is_new(data_dir: DataDir) -> bool:
     return not data_dir.keys.exists() and not (data_dir.databases / "postgres").exists()
 
 
+def run_or_clean_up(data_dir: DataDir, arguments: list[str], run: CommandRunner) -> int:
+    """Run `restore` and return its exit code. If it fails, delete the empty database and the keys that it created.
+
+    They would otherwise pass for an installation, and make the next attempt refuse a backup with other keys.
+    """
+    cluster = data_dir.databases / "postgres"
+    if cluster.exists():
+        return run(data_dir, arguments)
+    files = [data_dir.keys, data_dir.anchor_key, data_dir.listen_address, _get_anchor_path(data_dir)]
+    new_files = [path for path in files if not path.exists()]
+    exit_code = 1
+    try:
+        exit_code = run(data_dir, arguments)
+    finally:
+        if exit_code != 0:
+            if cluster.exists():
+                shutil.rmtree(cluster)
+            for path in new_files:
+                path.unlink(missing_ok=True)
+    return exit_code
+
+
 def read_archived_secrets(archive: tarfile.TarFile) -> dict[str, str]:
     """Return a backup's keys by setting name. An operator may have removed them, to store them separately."""
     if "secrets" not in archive.getnames():
@@ -121,12 +143,15 @@ def _append_to_private_file(path: Path, content: bytes) -> None:
         file.write(content)
 
 
+def _get_anchor_path(data_dir: DataDir) -> Path:
+    configured_path = os.environ.get("ANCHOR_FILE", "").strip()
+    return ROOT / (configured_path or data_dir.anchors)  # a relative path starts at ROOT, as in the running portal
+
+
 def _get_anchor_file(data_dir: DataDir) -> Path:
     """Return the file that stores the audit log's signed hashes. Raises LauncherError if it is not writable."""
-    default_path = data_dir.anchors
-    configured_path = os.environ.get("ANCHOR_FILE", "").strip()
-    path = ROOT / (configured_path or default_path)  # a relative path starts at ROOT, as in the running portal
-    if path.parent == default_path.parent:
+    path = _get_anchor_path(data_dir)
+    if path.parent == data_dir.anchors.parent:
         return path  # the restore creates the default directory
     # Any other directory must already exist, because it may be the mount point of a missing disk.
     write_target = path if path.exists() else path.parent

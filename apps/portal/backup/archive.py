@@ -14,7 +14,7 @@ import subprocess
 import tarfile
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from pathlib import Path
@@ -27,12 +27,12 @@ from django.db import connections
 from django.db.backends.postgresql.client import DatabaseClient
 
 from apps.core.clock import database_now, format_timestamp
+from apps.core.schema_version import list_newer_migrations
 from apps.portal.backup import clock_reading
 from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, ChainPosition, DumpSecrets, read_chain_heads, read_secrets
 from apps.portal.backup.key_check import KeyCheck, MissingKeyError, check_existing_backup, check_keys
+from apps.portal.backup.replacement import owner_transaction, replace_schema
 from apps.portal.backup.revocations import journal
-from apps.portal.database.grants import grant_privileges
-from apps.portal.database.version import major_version
 from apps.rollbacks.engine.known_keys import get_secret_key_fingerprint
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.restore import read_archived_secrets
@@ -45,10 +45,6 @@ SECRETS_MEMBER = "secrets"
 ANCHORS_MEMBER = "anchors"
 ANCHOR_KEY_MEMBER = "anchor-key"
 DUMP_MEMBER = "database.dump"
-RESET_SCHEMA_SQL = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
-SCRIPT_HEADER_BYTES = 1024
-MAX_RESTORE_ATTEMPTS = 5  # a running portal can deadlock the restore, which then rolls back
-DEADLOCK_SQLSTATE = "40P01"  # psql prints it when VERBOSITY is verbose, in every locale
 
 
 @dataclass(frozen=True)
@@ -175,66 +171,37 @@ def read_position(path: Path) -> tuple[datetime, dict[UUID, ChainPosition]]:
         return datetime.fromisoformat(manifest.made_at), read_chain_heads(_open_member(archive, DUMP_MEMBER, path))
 
 
-def restore(path: Path, *, skip_since: datetime | None = None) -> Manifest:
-    """Replace the entire database with a backup, in one transaction. Raises CommandError.
+@contextmanager
+def restore(path: Path, *, skip_since: datetime | None = None) -> Iterator[Manifest]:
+    """Replace the entire database with a backup, and run the block in the same transaction. Raises CommandError.
 
-    The caller must then migrate it and call `reapply_revocations`, which leaves out the changes from `skip_since` on.
+    The block must migrate it and call `reapply_revocations`, which leaves out the changes from `skip_since` on.
     """
-    with _open_archive(path) as archive:
-        manifest = _read_manifest(archive, path)
-        _require_same_mode(manifest, path)
-        with tempfile.TemporaryDirectory() as temp_dir:
-            script = Path(temp_dir) / "restore.sql"
-            dump = Path(temp_dir) / DUMP_MEMBER
+    with ExitStack() as stack:
+        with _open_archive(path) as archive:
+            manifest = _read_manifest(archive, path)
+            _require_same_mode(manifest, path)
+            temp_dir = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
+            script, dump = temp_dir / "restore.sql", temp_dir / DUMP_MEMBER
             with _open_member(archive, DUMP_MEMBER, path) as member, dump.open("wb") as dump_file:
                 shutil.copyfileobj(member, dump_file)
-            # Convert the dump to an SQL script, so that psql can drop the old schema and load it in one transaction.
-            _run_postgres_tool(
-                ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)], connect=False
-            )
-            if major_version() < 17:  # the transaction_timeout setting is new in Postgres 17
-                _disable_transaction_timeout(script)
-            with dump.open("rb") as dump_file:
-                backup_heads = read_chain_heads(dump_file)
-            # Read the old database as late as possible, because a running portal can still revoke access.
-            with script.open("a", encoding="utf-8") as script_file:
-                script_file.write(journal.build_save_sql(manifest.made_at, backup_heads, skip_since))
-                script_file.write(clock_reading.build_save_sql())
-            connections.close_all()
-            _replace_database(script)
-
-    # The dump has no privileges. Grant them now, as the table owner, so that a running portal can keep reading.
-    if "owner" in settings.DATABASES:
-        grant_privileges("owner")
-    return manifest
-
-
-def _disable_transaction_timeout(script: Path) -> None:
-    """Comment out a setting that pg_restore 17 and newer always emit and that Postgres 16 rejects.
-
-    Only the header is edited, in place: the rest of the script is large and contains user data.
-    """
-    with script.open("r+b") as script_file:
-        header = script_file.read(SCRIPT_HEADER_BYTES)
-        offset = header.find(b"\nSET transaction_timeout = 0;\n")
-        if offset >= 0:
-            script_file.seek(offset)
-            script_file.write(b"\n-- ")  # overwrites "SET" with a comment marker of the same length
-
-
-def _replace_database(script: Path) -> None:
-    """Drop the schema and run the SQL script in one transaction, retrying on deadlock."""
-    command = ["psql", "--quiet", "--no-psqlrc", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
-    # Verbose errors include the SQLSTATE, by which a deadlock is recognised.
-    command += ["--set=VERBOSITY=verbose", f"--command={RESET_SCHEMA_SQL}", f"--file={script}"]
-    for attempt in range(1, MAX_RESTORE_ATTEMPTS + 1):
-        try:
-            _run_postgres_tool(command)
-            break
-        except CommandError as error:
-            is_deadlock = DEADLOCK_SQLSTATE in str(error)
-            if not is_deadlock or attempt == MAX_RESTORE_ATTEMPTS:
-                raise
+        _run_postgres_tool(
+            ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)], connect=False
+        )
+        with dump.open("rb") as dump_file:
+            backup_heads = read_chain_heads(dump_file)
+        # Read the old database as late as possible, because a running portal can still revoke access.
+        save_sql = journal.build_save_sql(manifest.made_at, backup_heads, skip_since) + clock_reading.build_save_sql()
+        with owner_transaction(), connections["default"].cursor() as cursor:
+            replace_schema(script)
+            # `backup` accepts a newer database, so the manifest does not tell which version's schema this is.
+            if list_newer_migrations():
+                raise CommandError(
+                    f"{path} holds a database that a version newer than {VERSION} migrated. Nothing was changed. "
+                    "Restore it with that version, or restore a backup from before the upgrade."
+                )
+            cursor.execute(save_sql)
+            yield manifest
 
 
 def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:

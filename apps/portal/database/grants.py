@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from django.conf import settings
 from django.db import connections, transaction
 from psycopg import sql
 
@@ -14,7 +15,7 @@ def grant_privileges(owner_alias: str) -> None:
 
     Uses one transaction, because a running application must never be able to modify the audit log, even briefly.
     """
-    role = sql.Identifier(connections["default"].settings_dict["USER"] or "portal")
+    role = sql.Identifier(settings.DATABASES["default"]["USER"] or "portal")
     statements = [
         "GRANT USAGE ON SCHEMA public TO {role}",
         "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role}",

@@ -107,6 +107,8 @@ def _run_on_instance(data_dir: DataDir, command_args: list[str]) -> int:
         data_dir.create()
         try:
             with translate_resource_errors(data_dir.root), data_dir.locked("portal"):
+                if command_name == "restore":
+                    return restore.run_or_clean_up(data_dir, command_args, _run_on_stopped_instance)
                 return _run_on_stopped_instance(data_dir, command_args)
         except DataDirInUseError as in_use_error:
             instance_env = _wait_for_instance_env(data_dir, in_use_error)

@@ -1,7 +1,7 @@
 """Keeps snapshots of the replaced database until their revocations have been reapplied.
 
-The journal is a table that is created in the transaction that loads the backup. It therefore exists exactly while a
-restore is unfinished, and any machine can finish that restore. It has no model, because a backup's schema can be older.
+The journal is a table that a restore creates and drops within its transaction. Versions up to 0.11.0 committed it, so
+one that was interrupted leaves it for `prepare` or the next restore. It has no model: a backup's schema can be older.
 
 A second table, `restore_history`, keeps a redacted copy of each snapshot, and every restore carries it over.
 """
@@ -17,7 +17,6 @@ from uuid import UUID, uuid4
 from django.conf import settings
 from django.core.exceptions import ValidationError
 from django.db import DatabaseError, OperationalError, connections, transaction
-from django.db.migrations.loader import MigrationLoader
 from django.db.models import Model
 from django.utils import timezone
 from psycopg import sql
@@ -25,6 +24,7 @@ from psycopg.errors import IoError, UndefinedFile
 
 from apps.accounts.models import Token
 from apps.core.clock import database_now
+from apps.core.schema_version import has_pending_migrations, list_newer_migrations
 from apps.portal.backup.dump import ChainPosition
 from apps.portal.backup.revocations.kinds import REAPPLIED_KINDS, SAVED_KINDS
 from apps.portal.backup.revocations.redaction import KEPT_FIELDS_BY_MODEL, redact_snapshot
@@ -36,7 +36,6 @@ HISTORY_QUERY = "SELECT snapshot FROM restore_history"
 OPTIONAL_FIELDS = {"incident_id", "seq", "muted_incident_ids"}  # earlier versions did not save them
 DAMAGED_MESSAGE = "Some revocations that a restore had saved were unreadable."
 
-# A running portal serves the restored data at once, so sessions and revoked tokens must not wait for the migrations.
 # A backup that was taken during or after a restore already has the tables.
 SAVE_SQL = sql.SQL("""
     SET LOCAL search_path = public;
@@ -238,14 +237,7 @@ def _read_rows(model: type[Model]) -> list[dict[str, Any]]:
 
 
 def _has_current_schema() -> bool:
-    loader = MigrationLoader(connections[_get_owner_alias()])
-    latest_migrations = loader.graph.leaf_nodes()
-    if not all(migration in loader.applied_migrations for migration in latest_migrations):
-        return False
-    # Squashed migrations and removed apps stay recorded as applied, but do not come from a newer version.
-    squashed = {replaced for migration in loader.replacements.values() for replaced in migration.replaces}
-    latest_by_app = dict(latest_migrations)
-    return all(name <= latest_by_app.get(app, name) for app, name in loader.applied_migrations.keys() - squashed)
+    return not has_pending_migrations(_get_owner_alias()) and not list_newer_migrations(_get_owner_alias())
 
 
 def _find_continued_organisations(backup_heads: Mapping[UUID, ChainPosition]) -> set[UUID]:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from allauth.usersessions.models import UserSession
 from django.contrib.sessions.models import Session
-from django.db import DatabaseError, OperationalError, transaction
+from django.db import DatabaseError, OperationalError, connection, transaction
 from django.utils import timezone
 
 from apps.accounts.events import RESTORE_CHANGES_SKIPPED, REVOCATION_REAPPLIED, REVOCATION_SKIPPED
@@ -109,6 +109,7 @@ def _apply(revocation: Revocation, report: Report) -> None:
             with leave_unreviewed(), attribute_to(_get_attribution(revocation)):
                 revocation.apply()
             record_event(REVOCATION_REAPPLIED, organisation, by=SYSTEM, summary=summary)
+            connection.check_constraints()  # otherwise a deferred one would fail the whole restore at its commit
     except OperationalError:
         raise  # a lost connection or a deadlock: keep the journal for another attempt
     except (ApplicationError, DatabaseError) as error:

@@ -12,17 +12,23 @@ from django.conf import settings
 from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, connection
+from psycopg.errors import DeadlockDetected, LockNotAvailable
 
 from apps.accounts.models import Organisation
 from apps.core.clock import database_now
+from apps.core.database_errors import is_connection_error
 from apps.core.parsing import ParseError
 from apps.people.management.errors import ask_confirmation
 from apps.portal.backup import archive
+from apps.portal.backup.replacement import get_owner_alias
 from apps.portal.backup.restore_lock import hold_restore_lock
 from apps.portal.backup.revocations import skipping
 from apps.portal.backup.revocations.preview import format_preview
 from apps.portal.backup.revocations.reapply import reapply_revocations
+from apps.portal.backup.revocations.report import Report
+from apps.portal.database.other_versions import require_other_versions_stopped
 from apps.portal.database.version import require_supported_version
+from apps.portal.management.commands.prepare import require_direct_connection
 from apps.portal.warm_up import warm_up
 from apps.rollbacks.engine import known_keys
 from apps.rollbacks.engine.restore_guard import halt_as_copy
@@ -78,6 +84,7 @@ class Command(BaseCommand):
             return
         warm_up()
         require_supported_version()
+        require_direct_connection()
         skip_since = _get_skip_time(path, options["skip_changes_since"], skips_all=options["skip_later_changes"])
         key_check = archive.check_restore_keys(path, ignore_missing_keys=options["ignore_missing_keys"])
         if key_check.unreadable:
@@ -87,26 +94,11 @@ class Command(BaseCommand):
             )
             if key_check.fault:
                 self.stderr.write("Until then, add --ignore-missing-keys to scheduled backups, or they may be refused.")
+        require_other_versions_stopped(get_owner_alias())
         if not options["yes"] and (replaced_data := _describe_replaced_data()):
             self._confirm_overwrite(path, replaced_data, skip_since)
         with hold_restore_lock():
-            instance_name = _get_instance_name()  # the restore overwrites it
-            # If this command is interrupted, the next start must run `prepare`, which finishes the restore.
-            if (fingerprint_file := DataDir(settings.DATA_DIR).prepared).exists():
-                fingerprint_file.write_text("")  # not deleted, because it also marks the data directory as used
-            manifest = archive.restore(path, skip_since=skip_since)
-            try:
-                # Migrate, and accept the current keys, which may have changed since the backup.
-                call_command("prepare", new_keys=True, stdout=StringIO())
-                known_keys.set_instance_name(instance_name)  # web processes here would not start under another name
-                halt_as_copy(f"a backup from {manifest.made_at}")  # freezes rollbacks
-                report = reapply_revocations()  # before any output, as stdout may be closed
-            except BaseException:
-                self.stderr.write(
-                    "The backup was loaded, but the restore did not finish, so revoked access may work again. The "
-                    "revocations are saved. Fix the error below and run this command again to reapply them."
-                )
-                raise
+            manifest, report = _restore(path, skip_since)
         organisations = format_count(Organisation.objects.count(), "organisation")
         entries = format_count(Event.objects.count(), "audit log entry", "audit log entries")
         self.stdout.write(
@@ -129,6 +121,33 @@ class Command(BaseCommand):
         if not ask_confirmation(prompt_text):
             self.stdout.write("")  # input that is not from a terminal does not end the prompt's line
             raise CommandError("Nothing was changed. To restore, type yes at the prompt or add --yes.")
+
+
+def _restore(path: Path, skip_since: datetime | None) -> tuple[archive.Manifest, Report]:
+    """Load, migrate and freeze the backup and reapply revocations, all in one transaction. Raises CommandError."""
+    instance_name = _get_instance_name()  # the restore overwrites it
+    # The next start must run `prepare`, for the demo data and this machine's keys.
+    if (fingerprint_file := DataDir(settings.DATA_DIR).prepared).exists():
+        fingerprint_file.write_text("")  # not deleted, because it also marks the data directory as used
+    try:
+        with archive.restore(path, skip_since=skip_since) as manifest:
+            # Migrate, and accept the current keys, which may have changed since the backup.
+            call_command("prepare", new_keys=True, stdout=StringIO())
+            known_keys.set_instance_name(instance_name)  # web processes here would not start under another name
+            halt_as_copy(f"a backup from {manifest.made_at}")  # freezes rollbacks
+            return manifest, reapply_revocations()
+    except DatabaseError as error:
+        reason = str(error).partition("\n")[0]  # the other lines can quote a row, with its secrets
+        if is_connection_error(error):  # possibly during the commit
+            raise CommandError(f"The connection to Postgres was lost ({reason}). Run this command again.") from error
+        if isinstance(error.__cause__, LockNotAvailable | DeadlockDetected):
+            remedy = "End the other sessions that use the database, such as a running backup, and try again."
+        else:
+            remedy = "Fix the cause, or restore another backup."
+        raise CommandError(f"Could not restore {path} ({reason}). Nothing was changed. {remedy}") from error
+    except Exception as error:
+        error.add_note("The restore was rolled back. Nothing was changed.")
+        raise
 
 
 def _get_skip_time(path: Path, text: str | None, *, skips_all: bool) -> datetime | None:
