@@ -1,5 +1,1 @@
 """Connections to providers, and runners. The adapters are in `rollback_portal.adapters`."""
-
-from apps.providers import compat
-
-compat.install()

@@ -4,7 +4,7 @@ Subclass `Provider`, and implement the capability protocols that apply. Helpers 
 `http_client`, `webhook_signatures`, `check_support` and `shared`.
 
 In every module of this package, the names that it defines or lists in `__all__` are public unless they start with an
-underscore. So are the members and parameters of those names. `tests/released` compares them with each released version.
+underscore. So are the members and parameters of those names. `tests/released` compares them with the latest release.
 """
 
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient

@@ -6,7 +6,6 @@ guessed: a valid signature does not make the payload well-formed.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -14,7 +13,6 @@ from datetime import UTC, datetime, timedelta
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_TITLE_LENGTH, MAX_LABEL_LENGTH, MAX_LABELS = 200, 200, 40
-EPOCH_MILLISECONDS_RE = re.compile(r"[0-9]{13}")  # a released name
 MAX_CLOCK_SKEW = timedelta(days=1)  # allows for a source that mislabels its time zone
 MONITORING_FAILURE_LABEL = "monitoring_failure"
 NO_DATA, QUERY_ERROR = "no_data", "query_error"

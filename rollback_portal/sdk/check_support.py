@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from rollback_portal.sdk.compat import keep_old_names
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Provider
 from rollback_portal.sdk.declarations import Check
 from rollback_portal.sdk.results import (
@@ -68,7 +67,6 @@ class ReadOnlyProvider(Provider):
         return Outcome(OutcomeKind.REJECTED, f"{' '.join(self.validate_action(call))} Nothing was sent.")
 
 
-@keep_old_names
 def always_returns_check_result(run_check: Callable[..., CheckResult]) -> Callable[..., CheckResult]:
     """Decorate `run_check` to validate the call and return an unknown result (`passed` is None) instead of raising."""
 

@@ -19,7 +19,6 @@ from rollback_portal.sdk.account_identity.account import Account, normalise_url
 from rollback_portal.sdk.aliases import match_keys, match_name
 from rollback_portal.sdk.availability import Availability, AvailabilityResult, ManualProcedure
 from rollback_portal.sdk.command_lines import CommandLine
-from rollback_portal.sdk.compat import METHODS, alias_methods, keep_old_names
 from rollback_portal.sdk.declarations import (
     Action,
     Check,
@@ -192,9 +191,7 @@ class AttemptContext:
 
 def _accept_aliases(cls: type[ProviderT]) -> type[ProviderT]:
     """Wrap the methods that take an `ActionCall`, so that they also accept aliases of actions and parameters."""
-    # A plugin may still define a renamed method under its old name.
-    old_names = [old for old, new in METHODS.items() if new in CALL_METHODS]
-    for name in (*CALL_METHODS, *old_names):
+    for name in CALL_METHODS:
         method = inspect.getattr_static(cls, name, None)
         is_already_wrapped = hasattr(method, "accepts_aliases")
         if inspect.isfunction(method) and not is_already_wrapped:
@@ -229,7 +226,6 @@ def _to_declared_names(provider: Provider, call: ActionCall) -> ActionCall:
     return replace(call, action=action, parameters=match_keys(call.parameters, parameter_names))
 
 
-@keep_old_names
 @_accept_aliases
 class Provider(ABC):
     """An external system that the portal reads and acts on. Subclasses declare data and implement the operations."""
@@ -261,7 +257,6 @@ class Provider(ABC):
     def __init_subclass__(cls, **kwargs: object) -> None:
         super().__init_subclass__(**kwargs)
         _accept_aliases(cls)
-        alias_methods(cls)
 
     def action(self, name: str) -> Action:
         """Return the declared action that has this name or alias. Raises `KeyError` if there is none."""

@@ -8,8 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from rollback_portal.sdk.command_lines import CommandLine
-from rollback_portal.sdk.compat import keep_old_names
-from rollback_portal.sdk.timestamps import parse_timestamp as parse_timestamp  # also a released name of this module
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 
 @dataclass(frozen=True)
@@ -149,7 +148,6 @@ class Parameter:
         return ""
 
 
-@keep_old_names
 @dataclass(frozen=True)
 class Action:
     """An operation that a provider offers, with the metadata needed to plan, approve and recover it.

@@ -9,7 +9,6 @@ from enum import StrEnum
 from typing import Any
 
 from rollback_portal.sdk.availability import Availability
-from rollback_portal.sdk.compat import keep_old_names
 from rollback_portal.sdk.next_actions import Consequence
 
 
@@ -70,7 +69,6 @@ class ObservedState(StrEnum):
     UNREADABLE = "unreadable"
 
 
-@keep_old_names
 @dataclass(frozen=True)
 class Observation:
     """The provider's current state. `identity` holds only the facts whose change counts as drift.
@@ -146,7 +144,6 @@ class Build:
     is_live: bool = False
 
 
-@keep_old_names
 @dataclass(frozen=True)
 class Verification:
     """The result of verifying a call. `readings` are `(mark, text)` lines for display.
@@ -196,7 +193,6 @@ class Finding:
         return cls("error", f"{error} {advice}".strip(), code, category=error.category)
 
 
-@keep_old_names
 @dataclass(frozen=True)
 class CheckResult:
     """The result of a check. `passed` is None if the provider could not be read, so the result is unknown.

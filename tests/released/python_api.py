@@ -21,7 +21,6 @@ from typing import Any
 import django
 
 from rollback_portal import sdk
-from rollback_portal.sdk import compat
 
 PROCESS_ENTRY_POINTS = (
     "rollback_portal.asgi:application",
@@ -115,20 +114,14 @@ def check_object(name: str, description: dict[str, Any], value: Any) -> Iterator
                 yield from check_object(f"{name}.{member}", member_description, _member(value, member))
             else:
                 yield f"{name}.{member} was removed"
-        renames = compat.METHODS | compat.CONVERTED_METHODS.get(value.__name__, {})
-        old_abstract_methods = {renames.get(method, method) for method in description["abstract"]}
-        new_abstract_methods = set(getattr(value, "__abstractmethods__", ())) - old_abstract_methods
+        new_abstract_methods = set(getattr(value, "__abstractmethods__", ())) - set(description["abstract"])
         yield from (f"{name}.{method} is now abstract" for method in sorted(new_abstract_methods))
         if getattr(value, "_is_protocol", False):  # an adapter that lacks one member loses the whole capability
-            old_members = {renames.get(member, member) for member in description["members"]}
-            new_members = {renames.get(member, member) for member in describe_object(value)["members"]} - old_members
+            new_members = set(describe_object(value)["members"]) - set(description["members"])
             yield from (f"{name} now requires {member}" for member in sorted(new_members))
     if "parameters" in description:
         if callable(value):
-            # Signatures show only the new keywords; test_renamed_members.py passes the old ones.
-            renames = compat.KEYWORDS.get(getattr(value, "__name__", ""), {})
-            old_parameters = [(renames.get(keyword, keyword), *rest) for keyword, *rest in description["parameters"]]
-            yield from _check_parameters(name, old_parameters, _describe_parameters(value))
+            yield from _check_parameters(name, description["parameters"], _describe_parameters(value))
         else:
             yield f"{name} is no longer callable"
 

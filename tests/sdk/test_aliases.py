@@ -10,7 +10,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.linter.linter import build_report
 from apps.providers.registry import get_provider, list_providers
 from rollback_portal.sdk import ActionCall, Check, ConnectionConfig, Parameter, Provider, Risk, aliases
-from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE, declare_actions
+from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 
 CONNECTION = ConnectionConfig("", {}, {})
 OLD_PLAYBOOK = """
@@ -36,7 +36,7 @@ class EchoMixin:
     def observe(self, access, call, attempt=None):
         return call
 
-    def examine(self, access, call):
+    def run_check(self, access, call):
         return call
 
 
@@ -99,8 +99,3 @@ def test_plugin_receives_the_check_that_it_declares():
 
 def test_plugin_action_is_offered_under_the_standard_name():
     assert list(build_provider_catalogue([OldPlugin()]).iter_uses()) == ["hosting.drain_release"]
-
-
-def test_declare_actions_keeps_the_released_action_names():
-    names = [action.name for action in declare_actions(pins=True)]
-    assert names == ["rollback", "promote", "cut_off_pages", "hold_releases"]

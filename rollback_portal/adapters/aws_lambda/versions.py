@@ -10,8 +10,8 @@ from rollback_portal.adapters.aws_lambda.client import Record
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 from rollback_portal.text import join_names
 
 VERSION_RE = re.compile(r"v?[0-9]{1,9}\.[0-9][0-9A-Za-z.+-]{0,60}")

@@ -13,9 +13,9 @@ from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig, ResolvedParameters
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.hosting import ChangeSender, Consequence, Effect, Goal, HostState, NextAction
+from rollback_portal.sdk.timestamps import parse_timestamp
 from rollback_portal.text import join_names
 
 PRODUCT = "pages"

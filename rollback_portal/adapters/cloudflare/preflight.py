@@ -7,8 +7,8 @@ import re
 from rollback_portal.adapters.cloudflare.client import API, API_ROOT, get_account_path, parse_result
 from rollback_portal.sdk.check_support import build_expiry_finding
 from rollback_portal.sdk.contract import ConnectionConfig, Finding
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 MIN_REMAINING_REQUESTS = 120  # a tenth of the limit
 REMAINING_REQUESTS_RE = re.compile(r";\s?r=(\d{1,9})")  # as in `Ratelimit: "default";r=50;t=30`

@@ -22,9 +22,9 @@ from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.contract import ConnectionConfig, Parameter, ResolvedParameters
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.hosting import ChangeSender, Consequence, Effect, Goal, HostState, NextAction
+from rollback_portal.sdk.timestamps import parse_timestamp
 from rollback_portal.text import join_names
 
 ApiObject = Mapping[str, Any]  # a version or deployment from the Cloudflare API

@@ -9,8 +9,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from rollback_portal.sdk.capabilities.hosting import ProcessStatus
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 STARTUP_PERIOD = timedelta(minutes=2)  # after a change, failing checks may only mean that the app is still starting
 LAUNCHING_STATES = frozenset({"starting", "replacing", "updating", "restarting"})

@@ -12,10 +12,10 @@ from rollback_portal.adapters.fly.machines import PREVIOUS_RELEASE_KEY, Machine,
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.capabilities.images import ContainerImage, ImageCheck, ImagePresence, Manifest
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.image_names import ImageReference
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.hosting import HostState
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 RELEASES_QUERY = """
 query Releases($app: String!) {

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.trackers import IssueStatus
+from rollback_portal.sdk.timestamps import parse_timestamp
 from rollback_portal.text import join_names
 
 

@@ -14,9 +14,9 @@ from rollback_portal.adapters.github.client import (
 )
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.shared.code_hosts import get_ref_name_error
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_TAG_DEPTH = 5
 

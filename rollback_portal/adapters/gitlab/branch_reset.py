@@ -22,11 +22,11 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
 )
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.code_host_branches import get_backup_branch_name
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 from rollback_portal.text import format_count
 
 REGULAR_FILE_MODES = ("100644", "100755")

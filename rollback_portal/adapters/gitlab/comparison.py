@@ -23,8 +23,8 @@ from rollback_portal.sdk.capabilities.commits import (
     UnknownCommitError,
 )
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_MERGE_REQUESTS = PER_PAGE * MAX_PAGES
 MAX_CLOCK_SKEW = timedelta(hours=1)  # commit times come from the committer's machine

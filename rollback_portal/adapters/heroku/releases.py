@@ -12,9 +12,9 @@ from rollback_portal.adapters.heroku.client import Json, fetch_range, get_app_pa
 from rollback_portal.adapters.heroku.preboot import find_handover
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
 from rollback_portal.sdk.contract import ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.hosting import HostState
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 RELEASE_RANGE = "version ..; order=desc, max=200"  # the default order is oldest first
 DYNO_RANGE = "id ..; max=1000"

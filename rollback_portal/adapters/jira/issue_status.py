@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 
 from rollback_portal.adapters.jira.client import get_json, get_site_url, parse_issue_key
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.trackers import IssueStatus
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 STATUS_FIELDS = "status,resolution,resolutiondate,statuscategorychangedate"
 DONE_CATEGORY = "done"

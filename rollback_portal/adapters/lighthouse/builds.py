@@ -9,8 +9,8 @@ from typing import Any
 
 from rollback_portal.adapters.lighthouse.client import fetch_ancestor, fetch_project, fetch_scores, list_builds
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 
 @dataclass(frozen=True)

@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from rollback_portal.adapters.linear.client import run_query
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.trackers import IssueStatus
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 ISSUE_STATUS_QUERY = (
     "query Issue($id: String!) { issue(id: $id) { id identifier url completedAt canceledAt state { id name type } } }"

@@ -7,9 +7,9 @@ from typing import Any
 
 from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.pagination import Page, iter_items
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_ID_LENGTH = 60
 PAGE_SIZE = 100

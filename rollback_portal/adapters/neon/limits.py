@@ -9,9 +9,9 @@ from datetime import UTC, datetime, timedelta
 
 from rollback_portal.adapters.neon import client
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.durations import format_duration
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 LSN_RE = re.compile(r"[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}")
 

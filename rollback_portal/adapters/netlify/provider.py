@@ -20,7 +20,6 @@ from rollback_portal.sdk.contract import (
     RateLimit,
     ResolvedParameters,
 )
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
@@ -34,6 +33,7 @@ from rollback_portal.sdk.shared.hosting import (
     declare_host_actions,
 )
 from rollback_portal.sdk.shared.hosting.actions import ROLLBACK
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 API = ApiClient(
     "Netlify",

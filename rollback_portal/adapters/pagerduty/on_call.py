@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 
 from rollback_portal.adapters.pagerduty.client import get_json
 from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 ON_CALL_CHECK = Check("on_call", "Someone is on call")
 MAX_ENTRIES = 100

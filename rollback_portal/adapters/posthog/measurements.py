@@ -11,7 +11,7 @@ from typing import Any
 from rollback_portal.adapters.posthog.client import query_row
 from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite
 from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 EXCEPTION_EVENT, WEB_VITALS_EVENT = "$exception", "$web_vitals"
 VITAL_NAMES = ("LCP", "FCP", "INP")

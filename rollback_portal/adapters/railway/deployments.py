@@ -12,9 +12,9 @@ from rollback_portal.adapters.railway.variables import Variables, fetch_variable
 from rollback_portal.sdk.api_client import require_timestamp
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
 from rollback_portal.sdk.contract import ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.hosting import HostState
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 # Built deployments are listed separately, so that failed builds cannot push the rollback targets off the page.
 # The plan is read through a nullable field, so that a token that may not see it still gets the rest.

@@ -18,9 +18,9 @@ from rollback_portal.adapters.render.client import (
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.contract import ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.hosting import HostState
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 TRIGGER_SETTING = "auto_deploy_trigger"
 SERVED_STATUSES = ("live", "deactivated")

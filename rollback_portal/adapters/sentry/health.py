@@ -13,8 +13,8 @@ from typing import Any
 from rollback_portal.adapters.sentry.client import get_json, get_project_id, organisation_path
 from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite
 from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 CRASH_FREE_RATE_FIELD, SESSION_COUNT_FIELD = "crash_free_rate(session)", "sum(session)"
 

@@ -10,10 +10,9 @@ from typing import Any
 from rollback_portal.sdk.api_client import ApiClient, require_credential
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.shared.catalogue import reader
-from rollback_portal.sdk.timestamps import MAX_TIMESTAMP, MIN_TIMESTAMP
+from rollback_portal.sdk.timestamps import MAX_TIMESTAMP, MIN_TIMESTAMP, parse_timestamp
 
 SUPPORT_URL = "https://supabase.com/dashboard/support/new"
 CLOSED_ENDPOINT_STATUSES = (400, 402, 403)

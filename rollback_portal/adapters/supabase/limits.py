@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from rollback_portal.adapters.supabase import client
 from rollback_portal.adapters.supabase.client import BackupCatalog, DailyBackup
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_POINT_NAME_LENGTH = 20  # per the API specification
 RUN_SUFFIX_LENGTH = 6  # characters taken from the run ID

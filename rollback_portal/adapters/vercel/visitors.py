@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 from rollback_portal.adapters.vercel import client
 from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite
 from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 RESOLUTION_SECONDS = 3600.0  # Vercel widens shorter windows
 VISITORS = Check("visitors", "Visitors", (), "visitors", RESOLUTION_SECONDS)

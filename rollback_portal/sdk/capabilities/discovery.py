@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.compat import keep_old_names
 from rollback_portal.sdk.contract import ConnectionConfig
 
 MAX_DISCOVERED_RESOURCES = 200
@@ -30,7 +29,6 @@ class DiscoveredResource:
         return " ".join(f"{name}={value}" for name, value in sorted(self.settings.items()))
 
 
-@keep_old_names
 @runtime_checkable
 class SupportsDiscovery(Protocol):
     """Optional capability. Test for it with `isinstance(provider, SupportsDiscovery)`."""

@@ -20,7 +20,6 @@ from typing import Any
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, ErrorCause, Field, Outcome, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.http_client import InvalidResponseError, MisconfiguredError, NotSentError, Request, Response
 from rollback_portal.sdk.outcomes import (
     classify_error_response,
@@ -31,6 +30,7 @@ from rollback_portal.sdk.outcomes import (
 )
 from rollback_portal.sdk.redaction import extract_secrets, redact
 from rollback_portal.sdk.shared.portal_identity import read_identity_token
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 ENDPOINT_TEMPLATE = "https://{service}.{region}.{domain}"
 DOMAIN_BY_REGION_PREFIX = {"cn": "amazonaws.com.cn", "eusc": "amazonaws.eu"}

@@ -1,4 +1,4 @@
-"""Helpers for adapters that restore databases: prerequisite reads and duration formatting."""
+"""Helpers for adapters that restore databases."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from typing import TypeVar
 
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
-from rollback_portal.sdk.durations import format_duration
 from rollback_portal.sdk.http_client import NotSentError
 
 T = TypeVar("T")
@@ -31,8 +30,3 @@ def read_restore_prerequisite(read: Callable[[], T]) -> T:
         raise RestoreNotReadyError(
             Outcome(OutcomeKind.RETRY_LATER, f"{error} Nothing was sent.", retryable=True)
         ) from None
-
-
-def format_compact_duration(seconds: float) -> str:
-    """The released name of `format_duration`, for plugins."""
-    return format_duration(seconds)

@@ -11,12 +11,11 @@ from typing import Any
 
 from psycopg import sql
 
-from rollback_portal.runner.postgres.migration_tools import MIGRATION_TOOLS, MigrationTool, UnknownVersions, find_tool
+from rollback_portal.runner.postgres.migration_tools import MIGRATION_TOOLS, MigrationTool, find_tool
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.declarations import Check, Parameter, ResourceKind
 from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.results import CheckResult
-from rollback_portal.sdk.shared.catalogue.histories import STRICT_AT_STARTUP, list_lower_entries
 
 QueryRow = Mapping[str, Any]
 QueryFunction = Callable[[str], Sequence[QueryRow]]  # runs a read-only query
@@ -155,31 +154,3 @@ def _build_rows_query(tables: Sequence[tuple[str, str]]) -> str:
         MIGRATION_ROWS_QUERY.format(sql.Literal(table), sql.Identifier(schema, table)) for schema, table in tables
     ]
     return sql.SQL(" UNION ALL ").join(selects).as_string(None)
-
-
-# The portal does not use the names below. Plugins written for version 0.6.0 can import them.
-
-
-@dataclass(frozen=True)
-class StrictTool:
-    """Deprecated form of a `MigrationTool` that fails if its history has an entry that the code lacks."""
-
-    name: str
-    accepts_higher_versions: bool = False
-
-    def list_refused_entries(self, old_entries: Sequence[str], new_entries: Sequence[str]) -> list[str]:
-        """Return the `new_entries` that make the tool fail with code that knows only `old_entries`."""
-        return list_lower_entries(old_entries, new_entries) if self.accepts_higher_versions else list(new_entries)
-
-
-STRICT_TOOLS = {
-    tool.table: StrictTool(tool.name, tool.unknown_versions is UnknownVersions.REFUSES_LOWER)
-    for tool in MIGRATION_TOOLS
-    if tool.unknown_versions in STRICT_AT_STARTUP
-}
-GOLANG_MIGRATE = STRICT_TOOLS.pop("schema_migrations")  # Rails uses the same table name, without a `dirty` column
-
-
-def find_strict_tool(table: str, *, has_dirty_column: bool) -> StrictTool | None:
-    """Return the tool that owns a history table, if it is one that refuses to run with unknown migrations."""
-    return GOLANG_MIGRATE if table == "schema_migrations" and has_dirty_column else STRICT_TOOLS.get(table)

@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message, Profile
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
-from rollback_portal.sdk.compat import alias_method
 from rollback_portal.sdk.contract import (
     Action,
     ActionCall,
@@ -119,16 +118,6 @@ class PostOnlyChat(OutboundChat):
     actions = (POST,)
     max_message_length: int
 
-    def __init_subclass__(cls, **kwargs: object) -> None:
-        super().__init_subclass__(**kwargs)
-        alias_method(
-            cls,
-            "fetch_destination_name",
-            "fetch_destination",
-            to_old=lambda destination: destination.name,
-            to_new=lambda name: Destination(name, channel_id=""),
-        )
-
     @abstractmethod
     def escape_text(self, text: str) -> str:
         """Disable markup and mentions in text that contains no URL."""
@@ -144,10 +133,6 @@ class PostOnlyChat(OutboundChat):
     @abstractmethod
     def fetch_destination(self, access: ConnectionConfig) -> Destination:
         """Return where the connection posts. Raises `ProviderError` if it cannot post there."""
-
-    def fetch_destination_name(self, access: ConnectionConfig) -> str:
-        """Deprecated form of `fetch_destination`. A subclass can define either."""
-        return self.fetch_destination(access).name
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         try:

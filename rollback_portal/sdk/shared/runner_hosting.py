@@ -33,7 +33,6 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     ResolvedParameters,
 )
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError
 from rollback_portal.sdk.next_actions import Consequence
 from rollback_portal.sdk.outcomes import (
@@ -53,6 +52,7 @@ from rollback_portal.sdk.shared.hosting.actions import (
     declare_host_actions,
 )
 from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 READ_TIMEOUT_SECONDS = 20.0
 DELIVERY_SECONDS = 20.0  # for delivering a job and its result, on top of its own time limit

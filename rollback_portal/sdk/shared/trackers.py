@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.compat import keep_old_names
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Observation, ObservedState
 from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Parameter, Reversibility, Risk
 
@@ -141,7 +140,6 @@ class IssueStatus:
     closed_at: datetime | None = None
 
 
-@keep_old_names
 @runtime_checkable
 class SupportsIssueTracking(Protocol):
     """Optional capability: report when the issue linked to a task was closed. Test for it with `isinstance`."""

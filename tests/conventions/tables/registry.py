@@ -11,6 +11,7 @@ from tests.conventions.tables import (
     roles,
     sdk,
     settings,
+    stored_names,
 )
 
 GENERATED_TABLES = (
@@ -24,4 +25,5 @@ GENERATED_TABLES = (
     *roles.TABLES,
     *sdk.TABLES,
     *settings.TABLES,
+    *stored_names.TABLES,
 )

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from functools import partial
 
 from rollback_portal import sdk
-from rollback_portal.sdk import compat
 from rollback_portal.sdk.shared.trackers import SupportsIssueTracking
 from tests.conventions.sources import ROOT
 from tests.conventions.tables.markdown import GeneratedTable, format_table
@@ -22,9 +21,8 @@ def build_example_listing(name: str, language: str) -> str:
 
 def iter_method_rows(protocol: type) -> Iterator[tuple[str, str, str]]:
     for name, method in vars(protocol).items():
-        if inspect.isfunction(method) and not name.startswith("_") and name not in compat.METHODS:
-            # Unwrapped, because importing a module of version 0.1.0 makes methods report their old parameters.
-            _self, *parameters = inspect.signature(inspect.unwrap(method)).parameters
+        if inspect.isfunction(method) and not name.startswith("_"):
+            _self, *parameters = inspect.signature(method).parameters
             contract = " ".join((method.__doc__ or "").split())
             yield (f"`{protocol.__name__}`", f"`{name}({', '.join(parameters)})`", contract)
 
@@ -37,16 +35,8 @@ def build_capabilities_table() -> str:
     return format_table(("Protocol", "Method", "Contract"), rows)
 
 
-def build_renamed_members_table() -> str:
-    rows = [("`Provider` or a protocol", f"`{old}`", f"`{new}`") for old, new in compat.METHODS.items()]
-    for owner, renames in (*compat.CONVERTED_METHODS.items(), *compat.KEYWORDS.items()):
-        rows += [(f"`{owner}`", f"`{old}`", f"`{new}`") for old, new in renames.items()]
-    return format_table(("Member of", "Deprecated", "Replacement"), rows)
-
-
 TABLES = (
     GeneratedTable(GUIDE, "example-project", partial(build_example_listing, "pyproject.toml", "toml")),
     GeneratedTable(GUIDE, "example-adapter", partial(build_example_listing, "acme_provider.py", "python")),
     GeneratedTable(GUIDE, "capabilities", build_capabilities_table),
-    GeneratedTable(GUIDE, "renamed-members", build_renamed_members_table),
 )

@@ -28,8 +28,8 @@ from rollback_portal.adapters.kubernetes.gitops.holds import (
 from rollback_portal.adapters.kubernetes.workloads.resources import ROLLOUT, WORKLOAD_KINDS
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError, Verification, VerificationStatus
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 API_PATH = ROLLOUT.api_path  # shared by Argo CD and Argo Rollouts
 NAMESPACE_SETTING = "argocd_namespace"

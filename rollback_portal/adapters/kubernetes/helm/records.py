@@ -26,10 +26,10 @@ from rollback_portal.adapters.kubernetes.workloads import images
 from rollback_portal.adapters.kubernetes.workloads.resources import WorkloadRef
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.image_names import split_image
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 METADATA_ONLY_HEADERS = {"Accept": "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"}
 HELM_SYSTEM_LABELS = ("name", "owner", "status", "version", "createdAt", "modifiedAt")

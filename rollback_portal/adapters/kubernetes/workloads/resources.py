@@ -8,8 +8,8 @@ from typing import Any
 
 from rollback_portal.adapters.kubernetes import client
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 
 @dataclass(frozen=True)

@@ -20,8 +20,8 @@ from rollback_portal.adapters.kubernetes.field_ownership import RESTARTED_ANNOTA
 from rollback_portal.adapters.kubernetes.workloads import argo_rollouts, images
 from rollback_portal.adapters.kubernetes.workloads.resources import DEPLOYMENT, ROLLOUT, Workload
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 REVISION_ANNOTATIONS = {
     DEPLOYMENT: "deployment.kubernetes.io/revision",

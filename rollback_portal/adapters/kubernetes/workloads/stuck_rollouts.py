@@ -9,8 +9,8 @@ from rollback_portal.adapters.kubernetes.workloads import argo_rollouts, revisio
 from rollback_portal.adapters.kubernetes.workloads.resources import DAEMON_SET, ROLLOUT, STATEFUL_SET, Workload
 from rollback_portal.adapters.kubernetes.workloads.revisions import Revision
 from rollback_portal.sdk.contract import ConnectionConfig
-from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 FAILURE_REASONS = frozenset(
     {

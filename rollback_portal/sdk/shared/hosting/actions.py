@@ -53,7 +53,6 @@ DRAIN_RELEASE = Action(
     timeout_seconds=30,
     manual_instructions="Check that release {deployment} no longer receives traffic.",
 )
-CONFIRM_REPLACED = replace(DRAIN_RELEASE, name="cut_off_pages")  # deprecated form of DRAIN_RELEASE
 HOLD_RELEASES = Action(
     name="hold_releases",
     title="Turn auto-promotion off",
@@ -81,14 +80,6 @@ def declare_host_actions(
         promote = replace(promote, undo=f"{promote.undo} This blocks new releases.")
         return (rollback, promote, DRAIN_RELEASE, HOLD_RELEASES)
     return (rollback, promote, DRAIN_RELEASE)
-
-
-def declare_actions(
-    *, pins: bool = False, parameters: tuple[Parameter, ...] = (), **overrides: Any
-) -> tuple[Action, ...]:
-    """Deprecated form of `declare_host_actions`, for plugins that know `drain_release` as `cut_off_pages`."""
-    actions = declare_host_actions(pins=pins, parameters=parameters, **overrides)
-    return tuple(CONFIRM_REPLACED if action is DRAIN_RELEASE else action for action in actions)
 
 
 def build_inverse(action: Action, call: ActionCall, baseline: Observation) -> ActionCall | None:

@@ -1,1 +1,0 @@
-../../../../rollback_portal/adapters/kubernetes/role-for-flux.yaml
