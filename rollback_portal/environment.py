@@ -20,8 +20,6 @@ from rollback_portal.distribution import format_command
 from rollback_portal.timeouts import get_timeout_scale
 from rollback_portal.url_settings import InvalidUrlError, normalise_url
 
-# Each variable's deprecated name, which is read if the standard one is unset.
-DEPRECATED_NAMES = {"OIDC_TRUST_EMAILS": "OIDC_TRUST_ADDRESSES", "RETENTION_DAYS": "KEEP_DAYS"}
 BASE_URL_RE = re.compile(r"(https?://[^/?#@\s]+)((?:/[\w~-][\w.~-]*)*)/*", re.ASCII | re.IGNORECASE)
 MIN_SECRET_KEY_LENGTH = 32
 SMTP_BACKEND = "apps.portal.smtp.EmailBackend"
@@ -46,10 +44,7 @@ REQUEST_TIMEOUTS = QueryTimeouts(statement_seconds=25, lock_seconds=12)
 
 def get_str(name: str, default: str = "") -> str:
     """Return a variable, or `default` if it is unset or empty. Compose passes omitted variables as empty."""
-    value = os.environ.get(name, "").strip()
-    if not value and name in DEPRECATED_NAMES:
-        value = os.environ.get(DEPRECATED_NAMES[name], "").strip()
-    return value or default
+    return os.environ.get(name, "").strip() or default
 
 
 def get_bool(name: str, default: bool = False) -> bool:

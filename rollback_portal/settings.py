@@ -6,6 +6,7 @@ import warnings
 from pathlib import Path
 
 from csp.constants import NONE, SELF
+from django.core.exceptions import ImproperlyConfigured
 from django.urls import reverse_lazy
 
 from rollback_portal import distribution
@@ -54,6 +55,13 @@ PUBLIC_REGISTRY_CHECKS = env.get_bool("PUBLIC_REGISTRY_CHECKS", default=MODE != 
 METRICS_TOKEN = env.get_str("METRICS_TOKEN")
 #: RETENTION_DAYS [operations]: Overrides [retention periods](#data-retention): `log-lines=90,webhook-bodies=7`.
 RETENTION_DAYS = env.get_list("RETENTION_DAYS")
+#: KEEP_DAYS [operations]: Must be empty or unset. Use `RETENTION_DAYS`. The portal refuses to start with a value here,
+#: because the default periods could delete data that it was meant to keep.
+if env.get_str("KEEP_DAYS"):
+    raise ImproperlyConfigured(
+        "Cannot start: KEEP_DAYS is no longer supported, and ignoring it could delete data. "
+        "Move its value to RETENTION_DAYS and unset KEEP_DAYS."
+    )
 #: ADVISORIES_URL [outbound]: The OSV API or mirror that `doctor --audit` queries.
 ADVISORIES_URL = env.get_str("ADVISORIES_URL", "https://api.osv.dev").rstrip("/")
 

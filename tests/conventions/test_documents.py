@@ -16,7 +16,6 @@ from django.core.management import get_commands
 from apps.playbooks.file_format import parser, schema
 from apps.rollbacks.states import ATTEMPT_TRANSITIONS, ROLLBACK_TRANSITIONS, STEP_TRANSITIONS
 from rollback_portal.client.command_line import COMMANDS as REMOTE_COMMANDS
-from rollback_portal.environment import DEPRECATED_NAMES
 from tests.conventions.sources import (
     DOCUMENTS,
     ROOT,
@@ -154,7 +153,7 @@ def test_index_links_to_every_provider() -> None:
 
 def test_every_environment_variable_is_described_once() -> None:
     described = [name for declaration in settings.list_declarations() for name in declaration.names]
-    in_use = settings.find_variables_in_use() - set(DEPRECATED_NAMES.values())
+    in_use = settings.find_variables_in_use()
     assert sorted(described) == sorted(in_use), "Add a `#: NAME [section]: …` comment where the variable is read."
 
 

@@ -33,7 +33,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--output-dir", type=Path, dest="keep", metavar="DIR", help="directory for histories, the journal and logs"
     )
     parser.add_argument("--runner", action="store_true", help="inject faults into rollbacks that run on a runner")
-    parser.add_argument("--keep", type=Path, metavar="DIR", help="deprecated; use --output-dir")
     parser.add_argument("--environments", type=int, default=16, help="number of concurrent rollbacks (default: 16)")
     parser.add_argument(
         "--production", type=float, default=0.02, help="share of executions that use production timings (default: 0.02)"

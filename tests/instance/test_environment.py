@@ -13,6 +13,7 @@ import redis
 from django.core.exceptions import ImproperlyConfigured
 from psycopg_pool.base import AttemptWithBackoff
 
+from rollback_portal.distribution import ROOT
 from rollback_portal.environment import apply_request_timeouts, build_celery_broker_url, build_database_config
 from rollback_portal.instance import children, environment
 from rollback_portal.instance.data_dir import DataDir
@@ -79,6 +80,37 @@ def test_log_level_applies_to_workers() -> None:
     env = {**os.environ, "SECRET_KEY": SECRETS["SECRET_KEY"], "LOG_LEVEL": "INFO"}
     result = subprocess.run([sys.executable, "-c", script], env=env, capture_output=True, text=True, check=True)
     assert result.stdout == "True\n"
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        pytest.param(["-m", "uvicorn", "--port=0", "rollback_portal.asgi:application"], id="web"),
+        pytest.param(["-m", "celery", "-A", "rollback_portal", "worker"], id="worker"),
+        pytest.param(["manage.py", "prepare"], id="prepare"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("name", "remedy"),
+    [("KEEP_DAYS", "Move its value to RETENTION_DAYS"), ("RETENTION_DAYS", "Valid names: sessions")],
+)
+def test_unsupported_retention_setting_stops_every_process(
+    arguments: list[str], name: str, remedy: str, tmp_path: Path
+) -> None:
+    absent_servers = {"DATABASE_URL": f"postgresql:///portal?host={tmp_path}", "REDIS_URL": f"unix://{tmp_path}/valkey"}
+    env = {**os.environ, **absent_servers, "SECRET_KEY": SECRETS["SECRET_KEY"], name: "probe-rounds=900"}
+    result = subprocess.run(
+        [sys.executable, *arguments], env=env, cwd=ROOT, capture_output=True, text=True, check=False, timeout=60
+    )
+    assert result.returncode != 0
+    assert remedy in result.stdout + result.stderr
+
+
+def test_empty_keep_days_is_accepted() -> None:
+    env = {**os.environ, "KEEP_DAYS": "", "RETENTION_DAYS": "probes=900"}  # Compose passes an unset variable as empty
+    script = "from rollback_portal import settings; print(settings.RETENTION_DAYS)"
+    result = subprocess.run([sys.executable, "-c", script], env=env, capture_output=True, text=True, check=True)
+    assert result.stdout == "['probes=900']\n"
 
 
 def test_saved_environment_round_trips_and_is_private(data_paths: DataDir) -> None:

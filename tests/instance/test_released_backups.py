@@ -15,4 +15,4 @@ def test_backup_restores(snapshot_dir, tmp_path):
     release.require("backup.tar")
     # Restores into a temporary instance, migrates it, and verifies its audit log against the backup's anchors.
     with temporary_demo() as demo:
-        demo.run_command("restore", "--aside", str(release.path("backup.tar")))
+        demo.run_command("restore", "--dry-run", str(release.path("backup.tar")))

@@ -74,7 +74,7 @@ def unfreeze(demo: Demo, operator: PortalApi, emails: list[str]) -> None:
     """Lift the freeze that the first worker sets on a restored database."""
     wait_until(lambda: operator.list_all("/freezes", active="true"), timeout=120, interval=1)
     first_user, second_user = emails
-    demo.run_command("unfreeze", "--all", "--reason", "Compared", "--user", first_user, "--second", second_user)
+    demo.run_command("unfreeze", "--all", "--reason", "Compared", "--user", first_user, "--approver", second_user)
 
 
 def resume_rollbacks(operator: PortalApi, approver: PortalApi) -> list[str]:

@@ -54,7 +54,6 @@ def _standalone_parsers() -> dict[str, argparse.ArgumentParser]:
         "bin/up": capture_parser(lambda: options.parse("up", [])),
         "bin/portal": capture_parser(lambda: command_line.main([])),
         "bin/portal simulators": capture_parser(lambda: simulators_main([])),
-        "bin/verify-record": capture_parser(runpy.run_path(str(ROOT / "bin" / "verify-record"))["main"]),
         "bin/verify-audit-log": capture_parser(runpy.run_path(str(ROOT / "bin" / "verify-audit-log"))["main"]),
     }
 

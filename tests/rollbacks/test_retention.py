@@ -93,7 +93,7 @@ def test_probe_with_skewed_clock_deletes_nothing(scenario: Scenario) -> None:
 def test_custom_retention_period_is_applied(scenario: Scenario, settings: Any) -> None:
     deliver_webhook(scenario)
     probe_environment(scenario.environment)
-    settings.RETENTION_DAYS = ["delivered-bytes=9999999999", "probe-rounds = 30"]
+    settings.RETENTION_DAYS = ["webhook-bodies=9999999999", "probes = 30"]
     for days, rounds in ((29, 1), (31, 0)):
         with frozen_at(timezone.now() + timedelta(days=days)):
             delete_expired()
@@ -102,7 +102,12 @@ def test_custom_retention_period_is_applied(scenario: Scenario, settings: Any) -
 
 @pytest.mark.parametrize(
     ("setting", "expected_error"),
-    [("webhooks=3", "Valid names: sessions, rate-limit-counters"), ("deliveries=1", "the minimum is 7")],
+    [
+        ("webhooks=3", "Valid names: sessions, rate-limit-counters"),
+        ("probe-rounds=90", "there is no rule “probe-rounds”"),
+        ("probes=forever", "expected name=days"),
+        ("deliveries=1", "the minimum is 7"),
+    ],
 )
 def test_invalid_retention_setting_is_rejected(settings: Any, setting: str, expected_error: str) -> None:
     settings.RETENTION_DAYS = [setting]

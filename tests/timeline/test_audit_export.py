@@ -53,13 +53,6 @@ def test_intact_export_verifies(full_export: Path, settings: Any) -> None:
     assert "No anchors provided" in output
 
 
-def test_deprecated_script_name_keeps_its_status_word(full_export: Path) -> None:
-    deprecated_command = (sys.executable, "-I", "-S", str(SCRIPT.with_name("verify-record")))
-    exit_code, output = verify_record(full_export, command=deprecated_command)
-    # The old script prints "WHOLE" where the new one prints "OK".
-    assert (exit_code, output.split()[0]) == (0, "WHOLE")
-
-
 def test_partial_export_reports_its_range_and_is_checked_against_anchors(
     audited_org: Organisation, tmp_path: Path, settings: Any
 ) -> None:

@@ -32,12 +32,6 @@ from apps.rollbacks.models import LogLine, RowCount
 from apps.timeline.clock_state import is_clock_in_doubt
 from apps.webhooks.models import WebhookDelivery
 
-DEPRECATED_RULE_NAMES = {
-    "counted-tries": "rate-limit-counters",
-    "request-answers": "idempotency-keys",
-    "delivered-bytes": "webhook-bodies",
-    "probe-rounds": "probes",
-}
 NOTIFICATION_TEXT = "notification-text"
 DELETE_BATCH_SIZE = 5_000  # small enough not to block other queries
 MAX_RETENTION_DAYS = 36_500  # larger values, meant as "never", would overflow the date range
@@ -100,12 +94,13 @@ def _parse_overrides() -> dict[str, int]:
     for entry in settings.RETENTION_DAYS:
         name_text, _, days_text = entry.partition("=")
         name = name_text.strip()
-        name = DEPRECATED_RULE_NAMES.get(name, name)
-        if name not in RETENTION_RULES or not days_text.strip().isdecimal():
+        if name not in RETENTION_RULES:
             valid_names = ", ".join(RETENTION_RULES)
             raise ImproperlyConfigured(
-                f"Invalid RETENTION_DAYS entry “{entry}”: expected name=days. Valid names: {valid_names}."
+                f"Invalid RETENTION_DAYS entry “{entry}”: there is no rule “{name}”. Valid names: {valid_names}."
             )
+        if not days_text.strip().isdecimal():
+            raise ImproperlyConfigured(f"Invalid RETENTION_DAYS entry “{entry}”: expected name=days.")
         days = int(days_text)
         min_days = RETENTION_RULES[name].min_days
         if days < min_days:

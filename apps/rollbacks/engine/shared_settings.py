@@ -24,7 +24,6 @@ SHARED_SETTINGS = (
 def get_fingerprints() -> dict[str, str]:
     """Return a fingerprint of each setting's value, since some values are secret."""
     values = {name: os.environ.get(name, "").strip() for name in SHARED_SETTINGS}
-    # Read this one from the settings, because it can also be set under a deprecated variable name.
     values["RETENTION_DAYS"] = ",".join(settings.RETENTION_DAYS)
     return {name: salted_hmac(name, value).hexdigest()[:12] for name, value in values.items()}
 

@@ -48,7 +48,6 @@ COMMANDS_WITHOUT_PREPARE = {
     "collectstatic",
     "restore",
 }
-DRY_RUN_OPTIONS = frozenset({"--dry-run", "--aside"})  # of `restore`; --aside is deprecated
 # Commands that may create a new data directory. For any other, a missing directory is probably a typo.
 BOOTSTRAP_COMMANDS = COMMANDS_WITHOUT_PREPARE | {"organisation", "setup-link"}
 COMMANDS_USING_PG_TOOLS = {"dbshell", "backup", "restore", "doctor"}
@@ -83,9 +82,8 @@ def main(arguments: list[str]) -> int:
     # None of these needs this instance's database: `faults`, the fault injection test, creates its own.
     if command_name in {"examples", "faults"} or _is_help_request(command_args):
         _exec((*MANAGE_COMMAND, *command_args), {**os.environ, **PLACEHOLDER_ENV})
-    is_dry_run = any(argument in DRY_RUN_OPTIONS for argument in command_args)
-    if command_name == "restore" and is_dry_run:
-        restore_args = [argument for argument in command_args if argument not in DRY_RUN_OPTIONS]
+    if command_name == "restore" and "--dry-run" in command_args:
+        restore_args = [argument for argument in command_args if argument != "--dry-run"]
         return restore.run_trial_restore(restore_args, partial(_run_on_stopped_instance, is_trial=True))
     data_dir = DataDir(resolve_data_dir(data_path))
     return _run_on_instance(data_dir, command_args)

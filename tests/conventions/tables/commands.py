@@ -106,8 +106,6 @@ def _iter_sections(
 ) -> Iterator[Section]:
     """Yield the command's section, or one for each subcommand if it has any."""
     description = parser.description or summary
-    if _is_hidden(description):
-        return
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
             for choice in action._choices_actions:
@@ -122,17 +120,13 @@ def _iter_sections(
             is_optional_flag=bool(action.option_strings) and not action.required,
         )
         for action in sorted(parser._actions, key=lambda action: bool(action.option_strings))  # positional ones first
-        if _get_name(action) not in omitted_arguments and not _is_hidden(action.help or "")
+        if _get_name(action) not in omitted_arguments and action.help != argparse.SUPPRESS
     ]
     yield Section(command, _format_help(description), arguments)
 
 
 def _get_name(action: argparse.Action) -> str:
     return max(action.option_strings, key=len, default=action.dest)
-
-
-def _is_hidden(help_text: str) -> bool:
-    return help_text == argparse.SUPPRESS or help_text.lower().startswith("deprecated")
 
 
 def _format_argument(action: argparse.Action) -> str:

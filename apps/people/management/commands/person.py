@@ -38,13 +38,10 @@ class Command(BaseCommand):
         create_parser.add_argument(
             "--password-stdin", action="store_true", help="read the password from standard input"
         )
-        for name, help_text in (
-            ("mark-distinct", "confirm that two similar accounts belong to different users"),
-            ("apart", "deprecated; use mark-distinct"),
-        ):
-            distinct_parser = subparsers.add_parser(name, help=help_text, description=help_text)
-            distinct_parser.add_argument("emails", nargs=2, metavar="EMAIL", help="the two accounts")
-            distinct_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
+        help_text = "confirm that two similar accounts belong to different users"
+        distinct_parser = subparsers.add_parser("mark-distinct", help=help_text, description=help_text)
+        distinct_parser.add_argument("emails", nargs=2, metavar="EMAIL", help="the two accounts")
+        distinct_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
 
         for name, help_text in (
             ("reset-2fa", "remove a user's lost second factors, and notify them and the administrators"),
@@ -63,7 +60,7 @@ class Command(BaseCommand):
         """Dispatch to the subcommand."""
         organisation = get_organisation(options["organisation"])
         subcommand = options["deed"]
-        if subcommand in ("mark-distinct", "apart"):  # "apart" is the deprecated name
+        if subcommand == "mark-distinct":
             self._mark_distinct(organisation, *options["emails"])
         elif subcommand == "reset-2fa":
             person = _get_person(organisation, options["email"])

@@ -54,7 +54,6 @@ class Command(BaseCommand):
             help="single-machine database: adopt this machine's keys and instance name",
         )
         parser.add_argument("--setup-link", action="store_true", help="print a setup link if no organisation exists")
-        parser.add_argument("--alone", action="store_true", dest="single_node", help="deprecated; use --single-node")
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: str, **options: Any) -> None:

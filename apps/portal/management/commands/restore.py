@@ -65,7 +65,6 @@ class Command(BaseCommand):
         parser.add_argument(
             "--ignore-missing-keys", action="store_true", help="restore even if ENCRYPTION_KEYS lacks a needed key"
         )
-        parser.add_argument("--aside", action="store_true", dest="dry_run", help="deprecated; use --dry-run")
 
     def handle(self, *args: str, **options: Any) -> None:
         """Restore the backup, migrate it, freeze rollbacks, reapply revocations and print the next steps."""

@@ -54,7 +54,6 @@ class Command(BaseCommand):
         parser.add_argument(
             "--approver", metavar="EMAIL", help="approver who is present; recorded as named by the operator"
         )
-        parser.add_argument("--second", metavar="EMAIL", dest="approver", help="deprecated; use --approver")
         parser.add_argument(
             "--id", type=UUID, help="select one freeze, which need not be in effect, instead of a scope"
         )
