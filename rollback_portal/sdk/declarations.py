@@ -81,7 +81,7 @@ class Field:
     `is_destination` marks a value that decides which server receives the secrets, such as a host, a TLS mode or a CA
     certificate. Changing it withholds them. The base URL, the runner and settings of kind url always count.
     `is_inbound_only` marks a credential that only verifies incoming requests. The adapter must never send it.
-    `alias` is the documented name of a renamed setting. The adapter and the stored connections keep using `name`.
+    `alias` replaces a setting's `name` in the API and the manual. The adapter and stored connections use `name`.
     """
 
     name: str

@@ -13,6 +13,7 @@ from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.providers import permissions, registry
+from apps.providers.api import setting_names
 from apps.providers.api.provider_schemas import ProviderResponse
 from apps.providers.connections import (
     app_manifests,
@@ -135,7 +136,7 @@ class ConnectionResponse(rest_api.ResponseSchema):
         withheld_reason = credentials.get_withheld_reason(connection)  # why its credentials are blocked, if they are
         return cls.from_row(
             connection,
-            settings={**connection.settings, **_get_aliased_settings(connection)},
+            settings=setting_names.to_api_names(connection.provider, connection.settings),
             runner=connection.runner_id,
             check=ConnectionCheckResponse.from_model(connection),
             html_url=settings.BASE_URL + reverse("providers:connection", args=[connection.pk]),
@@ -177,7 +178,9 @@ def create_connection(request: Request, body: NewConnection) -> Status[Connectio
     """Requires the `admin` scope and permission to manage connections. Does not call the provider."""
     rest_api.require_scope(request, rest_api.ADMIN)
     actor = rest_api.get_actor(request)
-    connection = lifecycle.add_connection(request.organisation, by=actor, **body.model_dump())
+    fields = body.model_dump() | {"settings": setting_names.to_stored_names(body.provider, body.settings)}
+    with setting_names.translate_error_fields(body.provider):
+        connection = lifecycle.add_connection(request.organisation, by=actor, **fields)
     return Status(201, ConnectionResponse.from_model(connection))
 
 
@@ -211,8 +214,11 @@ def change_connection(request: Request, id: str, body: ConnectionChange) -> Conn
     changes = body.model_dump(exclude_none=True, exclude={"credentials_expire_on"})
     if "runner" in body.model_fields_set:
         changes["runner"] = body.runner or ""  # "" removes the runner, whereas None would leave it unchanged
+    if body.settings is not None:
+        changes["settings"] = setting_names.to_stored_names(connection.provider, body.settings)
     actor = rest_api.get_actor(request)
-    connection = lifecycle.update(connection, by=actor, **changes)
+    with setting_names.translate_error_fields(connection.provider):
+        connection = lifecycle.update(connection, by=actor, **changes)
     if "credentials_expire_on" in body.model_fields_set:
         connection = lifecycle.set_credentials_expiry(connection, by=actor, expires_on=body.credentials_expire_on)
     return ConnectionResponse.from_model(connection)
@@ -265,13 +271,3 @@ def create_credential_release(request: Request, id: str) -> Status[ConnectionRes
 
 def _get_active_connection(request: Request, connection_id: str) -> Connection:
     return rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=connection_id)
-
-
-def _get_aliased_settings(connection: Connection) -> dict[str, str]:
-    """Return the renamed settings under their documented names."""
-    try:
-        fields = registry.get_provider(connection.provider).settings
-    except registry.UnknownProviderError:
-        return {}
-    stored = connection.settings
-    return {field.alias: stored[field.name] for field in fields if field.alias and field.name in stored}

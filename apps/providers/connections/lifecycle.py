@@ -67,7 +67,7 @@ def add_connection(
         runner=selected_runner,
         credentials_expire_on=credentials_expire_on,
         base_url=_validate_base_url(adapter, entered.base_url, has_runner=has_runner),
-        settings=validate.clean_settings(adapter, entered.settings, current={}, has_runner=has_runner),
+        settings=validate.clean_fields(adapter.settings, entered.settings, "settings", has_runner=has_runner),
     )
 
     clean_credentials = validate.clean_fields(
@@ -197,7 +197,7 @@ def _update_config(
     if base_url is not None:
         connection.base_url = _validate_base_url(adapter, base_url, has_runner=has_runner)
     if settings is not None:
-        connection.settings = validate.clean_settings(adapter, settings, old_settings, has_runner=has_runner)
+        connection.settings = validate.clean_fields(adapter.settings, settings, "settings", has_runner=has_runner)
     return connection.base_url != old_url or connection.settings != old_settings
 
 

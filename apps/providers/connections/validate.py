@@ -113,24 +113,6 @@ def clean_fields(
     return clean_values
 
 
-def clean_settings(
-    provider: Provider, raw_values: Mapping[str, object], current: Mapping[str, object], *, has_runner: bool
-) -> dict[str, object]:
-    """Validate settings, which may be given under their aliases, and return them under their stored names.
-
-    API responses include both names, so a client may send both back. The one that differs from `current` is used.
-    """
-    values = dict(raw_values)
-    for field in provider.settings:
-        if not field.alias or field.alias not in values:
-            continue
-        alias_value = values.pop(field.alias)
-        is_alias_changed = alias_value != current.get(field.name)
-        if field.name not in values or is_alias_changed:
-            values[field.name] = alias_value
-    return clean_fields(provider.settings, values, "settings", has_runner=has_runner)
-
-
 def reject_shared_account(provider: Provider, access: ConnectionConfig) -> None:
     """Raise InvalidInputError if a multi-tenant installation would use the portal's own service account."""
     if provider.signs_in_as_portal(access) and Organisation.objects.count() > 1:

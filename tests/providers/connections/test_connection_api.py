@@ -138,16 +138,26 @@ def test_both_permission_and_token_scope_are_required(team: Organisation) -> Non
     assert make_api_client(stakeholder).get("/api/v1/connections").status_code == 403
 
 
-@pytest.mark.parametrize("name", ["place", "group"])
-def test_renamed_setting_is_accepted_under_either_name(admin: Client, name: str) -> None:
-    payload = {"name": "Commands", "provider": "command", "settings": {name: "shop"}, "credentials": {"key": SECRET}}
+def test_renamed_setting_keeps_its_stored_name(admin: Client) -> None:
+    payload = {"name": "Commands", "provider": "command", "settings": {"group": "shop"}, "credentials": {"key": SECRET}}
     created = post(admin, "/connections", payload).json()
-    assert created["settings"] == {"place": "shop", "group": "shop"}
+    assert created["settings"] == {"group": "shop"}
     assert Connection.objects.get(pk=created["id"]).settings == {"place": "shop"}
 
-    changes = {"settings": {**created["settings"], name: "billing"}}
+    changes = {"settings": {"group": "billing"}}
     updated = admin.patch(f"/api/v1/connections/{created['id']}", changes, content_type="application/json").json()
-    assert updated["settings"] == {"place": "billing", "group": "billing"}
+    assert updated["settings"] == {"group": "billing"}
+    assert Connection.objects.get(pk=created["id"]).settings == {"place": "billing"}
+
+
+@pytest.mark.parametrize(("settings", "field"), [({"place": "shop"}, "settings.place"), ({}, "settings.group")])
+def test_renamed_setting_is_required_under_its_standard_name(
+    admin: Client, settings: dict[str, str], field: str
+) -> None:
+    payload = {"name": "Commands", "provider": "command", "settings": settings, "credentials": {"key": SECRET}}
+    response = post(admin, "/connections", payload)
+    assert (response.status_code, response.json()["field"]) == (422, field)
+    assert "“group”" in response.json()["detail"]
 
 
 def test_renamed_setting_is_offered_under_its_standard_name(admin: Client) -> None:
