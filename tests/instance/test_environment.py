@@ -107,7 +107,8 @@ def test_unsupported_retention_setting_stops_every_process(
 
 
 def test_empty_keep_days_is_accepted() -> None:
-    env = {**os.environ, "KEEP_DAYS": "", "RETENTION_DAYS": "probes=900"}  # Compose passes an unset variable as empty
+    # Compose passes an unset variable as empty.
+    env = {**os.environ, "SECRET_KEY": SECRETS["SECRET_KEY"], "KEEP_DAYS": "", "RETENTION_DAYS": "probes=900"}
     script = "from rollback_portal import settings; print(settings.RETENTION_DAYS)"
     result = subprocess.run([sys.executable, "-c", script], env=env, capture_output=True, text=True, check=True)
     assert result.stdout == "['probes=900']\n"

@@ -150,11 +150,9 @@ def test_renamed_setting_keeps_its_stored_name(admin: Client) -> None:
     assert Connection.objects.get(pk=created["id"]).settings == {"place": "billing"}
 
 
-@pytest.mark.parametrize(("settings", "field"), [({"place": "shop"}, "settings.place"), ({}, "settings.group")])
-def test_renamed_setting_is_required_under_its_standard_name(
-    admin: Client, settings: dict[str, str], field: str
-) -> None:
-    payload = {"name": "Commands", "provider": "command", "settings": settings, "credentials": {"key": SECRET}}
+@pytest.mark.parametrize(("values", "field"), [({"place": "shop"}, "settings.place"), ({}, "settings.group")])
+def test_renamed_setting_is_required_under_its_standard_name(admin: Client, values: dict[str, str], field: str) -> None:
+    payload = {"name": "Commands", "provider": "command", "settings": values, "credentials": {"key": SECRET}}
     response = post(admin, "/connections", payload)
     assert (response.status_code, response.json()["field"]) == (422, field)
     assert "“group”" in response.json()["detail"]
