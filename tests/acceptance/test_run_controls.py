@@ -61,8 +61,8 @@ def test_run_controls_require_operator_permission(pending_rollback: tuple[World,
 
 def test_only_stuck_step_can_be_retried_skipped_or_adopted(finished_rollback: tuple[World, dict[str, Any]]) -> None:
     commander, rollback_id = finished_rollback[0].people.commander, finished_rollback[1]["id"]
-    for action in ("retry", "skip", "adoption"):
-        body = {"reason": "Why not", "evidence": "None"} if action == "adoption" else {"reason": "Why not"}
+    for action in ("retry", "skip", "mark-done"):
+        body = {"reason": "Why not", "evidence": "None"} if action == "mark-done" else {"reason": "Why not"}
         # Step 1 has finished (409); steps "9" and "one" do not exist (404).
         assert commander.post(f"/rollbacks/{rollback_id}/steps/1/{action}", body).expect_problem(409)["state"]
         commander.post(f"/rollbacks/{rollback_id}/steps/9/{action}", body).expect_problem(404)

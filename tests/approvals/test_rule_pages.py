@@ -182,3 +182,22 @@ def test_api_enforces_scopes_permissions_and_tenant_isolation(team: Any, ada: An
     missing = make_api_client(stranger).get("/api/v1/rules/0195f0a0-0000-7000-8000-000000000000")
     assert (foreign.status_code, foreign.content) == (404, missing.content)
     assert make_api_client(stranger).get("/api/v1/rules").json()["items"] == []
+
+
+def test_api_saves_every_field_of_a_rule(ada: Any) -> None:
+    fields = {
+        "name": "Outages",
+        "reason": "Delay costs more than a rollback.",
+        "all_of": ["cto"],
+        "escalation_policy": [{"minutes": 5, "roles": ["founder"]}],
+        "notify_afterwards": ["founder"],
+        "acknowledgement_minutes": 15,
+    }
+    rule = post(make_api_client(ada), "/rules", fields).json()
+    assert {name: rule[name] for name in fields} == fields
+    assert not rule.keys() & {"because", "ladder", "told_after", "told_within_minutes"}
+
+
+def test_api_rejects_the_stored_name_of_a_field(ada: Any) -> None:
+    response = post(make_api_client(ada), "/rules", {"name": "Outages", "all_of": ["cto"], "told_after": ["founder"]})
+    assert (response.status_code, response.json()["field"]) == (422, "told_after")

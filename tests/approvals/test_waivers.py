@@ -86,7 +86,7 @@ def test_outranked_waiver_needs_a_second_user(admin: Person, approver: Person, c
 
 
 @pytest.mark.parametrize(
-    "condition", [{"playbooks": ["elsewhere"]}, {"environment_kinds": ["production", "elsewhere"]}]
+    "condition", [{"procedures": ["elsewhere"]}, {"environment_kinds": ["production", "elsewhere"]}]
 )
 def test_rule_for_a_value_named_elsewhere_hides_nothing(
     admin: Person, approver: Person, condition: dict[str, Any]

@@ -69,7 +69,7 @@ def test_status_page_exclusion_returns_reason(api, incident):
 def test_incident_subscription_is_listed_as_subscriber(api, incident, provider_simulators):
     mail = ConnectionFactory(organisation=incident.organisation, simulators=provider_simulators, provider="resend")
     StatusPage.objects.create(organisation=incident.organisation, open=True, email_connection=mail)
-    assert api.get("/status-page").json()["mail"] == str(mail.pk)
+    assert api.get("/status-page").json()["email_connection"] == str(mail.pk)
     subscription = api.post(f"/incidents/{incident.pk}/subscription").json()
     [subscriber] = api.get("/subscribers").json()["items"]
     assert subscriber["id"] == subscription["id"]

@@ -108,9 +108,9 @@ def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any)
     )
     rows_by_path = {
         path: admin.get(f"/api/v1/{path}").json()["items"]
-        for path in ("monitors", "alert-rules", "user-reports", "alarms")
+        for path in ("monitors", "alert-rules", "user-reports", "alerts")
     }
-    # One monitor, one rule and one report exist, and no alarm was raised.
+    # One monitor, one rule and one report exist, and no alert was raised.
     assert [len(items) for items in rows_by_path.values()] == [1, 1, 1, 0]
     for path in (f"monitors/{watch['id']}/pre-approval", f"monitors/{watch['id']}", f"alert-rules/{rule['id']}"):
         assert admin.delete(f"/api/v1/{path}").status_code == 204

@@ -139,3 +139,13 @@ def test_long_review_is_paginated_but_confirmed_as_a_whole(ada: Person) -> None:
     assert (
         len(confirmation.confirm(ada.organisation, reviewed_digest=second_batch["content_hash"], by=ada).people) == 22
     )
+
+
+def test_confirmed_review_is_returned_without_its_stored_keys(ada: Person) -> None:
+    client = make_api_client(ada)
+    body = {"content_hash": client.get(REVIEW_API_URL).json()["content_hash"]}
+    client.post(f"{REVIEW_API_URL}/confirmations", body, "application/json")
+    stored = AccessReview.objects.get().people[0]
+    returned = client.get(f"{REVIEW_API_URL}/confirmations").json()["items"][0]["people"][0]
+    assert returned["permissions"] == stored["rights"]
+    assert stored.keys() - returned.keys() == {"rights", "rights_in_places"}

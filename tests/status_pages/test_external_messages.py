@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from importlib import import_module
 from typing import Any
 
 import pytest
-from django.db import DatabaseError, transaction
+from django.db import DatabaseError, connection, transaction
 
 from apps.accounts.models import Person, Role, RoleAssignment
 from apps.approvals.models import ApprovalRequest, Rule
@@ -19,6 +20,7 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.incidents import lifecycle
 from apps.incidents.lifecycle import take_command
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.updates import approval
 from apps.status_pages.updates.instructions import withdraw_instructions
@@ -197,6 +199,20 @@ def test_api_returns_202_for_pending_update(api_client_for, ian, cleo, incident,
     assert api_client_for(cleo).post(f"/pending-updates/{pending_update['id']}/withdrawal").status_code == 403
     assert api_client_for(ian).post(f"/pending-updates/{pending_update['id']}/withdrawal").json()["state"] == "void"
     assert not Update.objects.exists()
+
+
+def test_upgrade_updates_stored_links_to_pending_updates(ian, cleo, incident, rule) -> None:
+    submit_update(incident, ian)
+    url = ApprovalRequest.objects.get().url
+    former_url = f"/incidents/{incident.pk}/updates/waiting/"
+    ApprovalRequest.objects.update(url=former_url)
+    notification = Notification.objects.create(organisation=incident.organisation, text="Review", link_url=former_url)
+
+    with connection.cursor() as cursor:
+        cursor.execute(import_module("apps.communications.migrations.0021_pending_update_links").UPDATE_LINKS)
+
+    notification.refresh_from_db()
+    assert ApprovalRequest.objects.get().url == notification.link_url == url
 
 
 def test_service_token_cannot_request_approval(client, incident, rule) -> None:

@@ -68,7 +68,7 @@ def test_page_lists_active_upcoming_and_past_maintenance(client, portal, ian):
     assert "Maintenance in progress" in html
     positions = [html.index(title) for title in ("Just now", "Tomorrow", "Next week", "Past incidents", "Last week")]
     assert positions == sorted(positions)
-    assert client.get(f"{PAGE}notice.json").json()["state"] == "maintenance"
+    assert client.get(f"{PAGE}banner.json").json()["state"] == "maintenance"
 
 
 def test_subscribers_are_emailed_on_announce_change_and_cancel(portal, ian, provider_simulators, browser_for):
@@ -109,7 +109,7 @@ def test_maintenance_follows_its_remaining_components(client, portal, ian, provi
     def list_announced():
         consume_events()
         (maintenance,) = api_client_for(ian).get("/maintenance").json()["items"]
-        for path in ("", "notice.json", "feed.atom", "maintenance.ics"):
+        for path in ("", "banner.json", "feed.atom", "maintenance.ics"):
             assert ("Upgrade" in client.get(PAGE + path).text) == bool(maintenance["components"]), path
         return maintenance["components"]
 

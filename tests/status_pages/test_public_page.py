@@ -216,16 +216,16 @@ def test_open_page_refreshes_within_a_minute(open_status_page, incident, ian, se
 
 
 @pytest.mark.usefixtures("stable_etag")
-def test_notice_json_is_public_cacheable_and_cors_enabled(client, open_status_page, incident, ian):
-    initial_response = client.get(f"{PAGE}notice.json")
+def test_banner_json_is_public_cacheable_and_cors_enabled(client, open_status_page, incident, ian):
+    initial_response = client.get(f"{PAGE}banner.json")
     assert (initial_response.json()["state"], initial_response.json()["incidents"]) == ("unknown", [])
     post_update(incident, by=ian, audience="internal", text="canary-internal")
     post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
-    response = client.get(f"{PAGE}notice.json")
+    response = client.get(f"{PAGE}banner.json")
     assert response["Access-Control-Allow-Origin"] == "*"
     assert "public" in response["Cache-Control"]
     assert response.json()["notice"] == f"Ongoing incident: {incident.title}."
     (entry,) = response.json()["incidents"]
     assert (entry["component"], entry["text"], entry["phase"]) == ("The portal", "Links fail.", "investigating")
     assert "canary" not in response.content.decode()
-    assert client.get(f"{PAGE}notice.json", headers={"If-None-Match": response["ETag"]}).status_code == 304
+    assert client.get(f"{PAGE}banner.json", headers={"If-None-Match": response["ETag"]}).status_code == 304
