@@ -206,7 +206,9 @@ def test_upgrade_updates_stored_links_to_pending_updates(ian, cleo, incident, ru
     url = ApprovalRequest.objects.get().url
     former_url = f"/incidents/{incident.pk}/updates/waiting/"
     ApprovalRequest.objects.update(url=former_url)
-    notification = Notification.objects.create(organisation=incident.organisation, text="Review", link_url=former_url)
+    notification = Notification.objects.create(
+        organisation=incident.organisation, person=cleo, delivery_channel="mail", text="Review", link_url=former_url
+    )
 
     with connection.cursor() as cursor:
         cursor.execute(import_module("apps.communications.migrations.0021_pending_update_links").UPDATE_LINKS)
