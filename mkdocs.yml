@@ -207,7 +207,6 @@ nav:
           - reference/benchmarks.md
       - Compatibility:
           - changelog.md
-          - reference/deprecations.md
           - reference/stored-names.md
   - Providers: []  # filled by docs/site_hooks.py
   - Contribute:

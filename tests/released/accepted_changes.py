@@ -9,6 +9,36 @@ REPLACEMENT_ROW_RE = re.compile(r"^\| [^|`]+ \| `([^`]+)` \|", re.MULTILINE)
 
 ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the reason
     "/deployments/<>/rollbacks/ detection:create_failure_rollback was removed": "no page posted to it",
+    "/incidents/<>/updates/ status_pages:create_update was removed": "no page posted to it",
+    **dict.fromkeys(
+        (
+            "bin/portal faults no longer accepts --keep",
+            "bin/portal person apart was removed",
+            "bin/portal prepare no longer accepts --alone",
+            "bin/portal reseal was removed",
+            "bin/portal restore no longer accepts --aside",
+            "bin/portal unfreeze no longer accepts --second",
+        ),
+        "it was deprecated",
+    ),
+    **dict.fromkeys(
+        (
+            "celery_tasks: apps.communications.tasks.deliver_due was removed",
+            "celery_tasks: apps.rollbacks.tasks.advance_due was removed",
+            "celery_tasks: apps.rollbacks.tasks.close_overdue was removed",
+        ),
+        "only Celery beat sent it, and workers do the same work",
+    ),
+    **dict.fromkeys(
+        (
+            "subject_kinds: auditlogcursor was removed",
+            "subject_kinds: heard was removed",
+            "tables: communications_heard was removed",
+            "tables: readiness_auditlogcursor was removed",
+        ),
+        "a migration moves its rows, and no event refers to them",
+    ),
+    "event_handlers: request missing pages was removed": "a migration does its outstanding work",
     "event_handlers: announce failed verifications was removed": "the response loop finds them from stored state",
     "event_handlers: announce stuck rollouts was removed": "the response loop finds them from stored state",
     "event_handlers: apply update deadlines was removed": "chat steps no longer set the update deadline",

@@ -19,8 +19,15 @@ def test_released_names_are_importable_with_their_members_and_parameters() -> No
     released_api = json.loads((LATEST_SNAPSHOT_DIR / "python-api.json").read_text())
     replaced_names = set(list_replaced_names())
     assert released_api
-    promised_api = {name: api for name, api in released_api.items() if name.replace(":", ".") not in replaced_names}
-    assert list_unaccepted(check_python_api(promised_api)) == []
+    changes = [change for change in check_python_api(released_api) if replaced_names.isdisjoint(_list_names(change))]
+    assert list_unaccepted(changes) == []
+
+
+def _list_names(change: str) -> list[str]:
+    """Return the names under which the upgrade notes can list a change: its dotted name, its module or its member."""
+    module, _, name = change.split()[0].partition(":")
+    _, *members = name.split(".")
+    return [f"{module}.{name}", module, *members[-1:]]
 
 
 def test_description_covers_every_module_of_the_sdk() -> None:
