@@ -216,14 +216,6 @@ CREATE FUNCTION public.backfill_search_documents() RETURNS void
     WHERE incident.id = document.incident_id AND incident.merged_into_id <> document.survivor_id;
 $$;
 
-CREATE FUNCTION public.bind_connection_credentials() RETURNS trigger
-    LANGUAGE plpgsql
-    AS $$
-BEGIN
-  NEW.credentials_destination := connection_destination(NEW);
-  RETURN NEW;
-END $$;
-
 CREATE FUNCTION public.fold_search_text(content text) RETURNS text
     LANGUAGE sql IMMUTABLE PARALLEL SAFE
     RETURN CASE WHEN (octet_length(content) = length(content)) THEN (lower((content COLLATE "C")) COLLATE "default") ELSE replace(translate(lower(regexp_replace(NORMALIZE(content, NFKD), '[\u0300-\u036f]'::text, ''::text, 'g'::text)), 'øłđħ'::text, 'oldh'::text), 'ß'::text, 'ss'::text) END;
@@ -649,7 +641,8 @@ BEGIN
     RAISE EXCEPTION 'Data loss and destructive steps cannot be pre-approved.' USING ERRCODE = 'RG017';
   END IF;
   IF (plan #> '{approvals,all_of}', plan #> '{approvals,any_of}', plan #> '{approvals,needed}', q."right")
-     IS DISTINCT FROM (request.rule -> 'all_of', request.rule -> 'any_of', request.rule -> 'needed', request."right") THEN
+     IS DISTINCT FROM (request.rule -> 'all_of', request.rule -> 'any_of', request.rule -> 'needed', request."right")
+     OR plan #> '{approvals,also}' IS DISTINCT FROM request.rule -> 'also' THEN
     RAISE EXCEPTION 'The required approvers differ from those of the pre-approval.' USING ERRCODE = 'RG017';
   END IF;
   PERFORM 1 FROM deployments_freezeswitch f
@@ -672,7 +665,7 @@ BEGIN
         AND v.decision = 'approve' AND v.content_hash = request.content_hash
         AND v.withdrawn_at IS NULL AND v.consumed_at IS NOT NULL AND p.active AND p.id <> run.requester_id
         AND EXISTS (SELECT 1 FROM accounts_user u WHERE u.id = p.user_id AND u.is_active)
-        AND EXISTS (SELECT 1 FROM permitted_role_assignments(request) r
+        AND EXISTS (SELECT 1 FROM permitted_slot_assignments(request, s) r
                     WHERE r.person_id = p.id AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles))));
   IF missing > 0 THEN
     RAISE EXCEPTION 'A user who gave the pre-approval is no longer an eligible approver.' USING ERRCODE = 'RG017';
@@ -939,9 +932,19 @@ END $$;
 CREATE FUNCTION public.check_vote_change() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
+DECLARE
+  mutable text[] := '{consumed_at,withdrawn_at,withdrawn_because}';
 BEGIN
-  IF (to_jsonb(NEW) - 'consumed_at' - 'withdrawn_at' - 'withdrawn_because')
-     IS DISTINCT FROM (to_jsonb(OLD) - 'consumed_at' - 'withdrawn_at' - 'withdrawn_because')
+  -- While the request is open, a vote may move to another slot that its voter could have filled when it was cast.
+  IF NEW.seat_id <> OLD.seat_id AND EXISTS (
+      SELECT FROM approvals_question q
+        JOIN approvals_seat s ON s.organisation_id = q.organisation_id AND s.question_id = q.id
+       WHERE q.organisation_id = OLD.organisation_id AND q.id = OLD.question_id AND q.state = 'open'
+         AND s.id = NEW.seat_id AND (cardinality(s.roles) = 0 OR NEW.role = ANY (s.roles))
+         AND is_voter_eligible(q, s, NEW)) THEN
+    mutable := '{seat_id,role}';
+  END IF;
+  IF (to_jsonb(NEW) - mutable) IS DISTINCT FROM (to_jsonb(OLD) - mutable)
      OR OLD.consumed_at IS NOT NULL OR OLD.withdrawn_at IS NOT NULL
      OR (NEW.withdrawn_because <> '' AND NEW.withdrawn_at IS NULL)
      OR (NEW.consumed_at IS NOT NULL AND NEW.withdrawn_at IS NOT NULL) THEN
@@ -959,10 +962,13 @@ CREATE FUNCTION public.check_voter_permission() RETURNS trigger
     AS $$
 DECLARE
   request approvals_question;
+  slot approvals_seat;
 BEGIN
   SELECT * INTO request FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
+  SELECT * INTO slot FROM approvals_seat
+    WHERE organisation_id = NEW.organisation_id AND question_id = NEW.question_id AND id = NEW.seat_id;
   IF request.break_glass_id IS NULL
-    AND NOT EXISTS (SELECT FROM permitted_role_assignments(request) r WHERE r.person_id = NEW.person_id) THEN
+    AND NOT EXISTS (SELECT FROM permitted_slot_assignments(request, slot) r WHERE r.person_id = NEW.person_id) THEN
     RAISE EXCEPTION 'The approver lacks the required permission.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
@@ -987,40 +993,6 @@ BEGIN
        WHERE s.part IS NULL OR v.part = s.part GROUP BY v.subject_id, v.part;
   END LOOP;
 END $$;
-
-CREATE TABLE public.providers_connection (
-    id uuid NOT NULL,
-    organisation_id uuid NOT NULL,
-    name character varying(120) NOT NULL,
-    provider character varying(40) NOT NULL,
-    base_url character varying(500) NOT NULL,
-    settings jsonb NOT NULL,
-    sealed_credentials text NOT NULL,
-    version integer NOT NULL,
-    created_by_id uuid,
-    created_at timestamp with time zone NOT NULL,
-    checked_at timestamp with time zone,
-    check_ok boolean,
-    findings jsonb NOT NULL,
-    removed_at timestamp with time zone,
-    runner_id uuid,
-    credentials_destination jsonb,
-    separate_version integer,
-    credentials_expire_on date,
-    CONSTRAINT providers_connection_separate_version_check CHECK ((separate_version >= 0)),
-    CONSTRAINT providers_connection_version_check CHECK ((version >= 0))
-);
-
-CREATE FUNCTION public.connection_destination(c public.providers_connection) RETURNS jsonb
-    LANGUAGE sql STABLE
-    AS $$
-  SELECT jsonb_build_object(
-    'base_url', c.base_url,
-    'settings', c.settings,
-    'runner', c.runner_id,
-    'enrolled_at', (SELECT enrolled_at FROM providers_runner WHERE id = c.runner_id),
-    'token_issuer', (SELECT token_issued_by_id FROM providers_runner WHERE id = c.runner_id AND enrolled_at IS NULL))
-$$;
 
 CREATE FUNCTION public.consume_votes(organisation uuid, question uuid, content text) RETURNS void
     LANGUAGE plpgsql
@@ -1052,10 +1024,11 @@ BEGIN
   PERFORM 1 FROM accounts_substitute x JOIN approvals_vote v ON v.person_id = x.person_id
     WHERE v.organisation_id = organisation AND v.question_id = question AND v.withdrawn_at IS NULL FOR SHARE OF x;
   PERFORM 1 FROM guardian_groupobjectpermission g
-    JOIN auth_permission a ON a.id = g.permission_id AND a.codename = q."right"
+    JOIN auth_permission a ON a.id = g.permission_id
     JOIN accounts_role r ON r.group_id = g.group_id AND r.organisation_id = organisation
     JOIN accounts_roleholding h ON h.role_id = r.id
     JOIN approvals_vote v ON v.person_id = h.person_id
+    JOIN approvals_seat s ON s.id = v.seat_id AND a.codename IN (q."right", s.permission)
     WHERE v.organisation_id = organisation AND v.question_id = question AND v.withdrawn_at IS NULL FOR SHARE OF g;
   moment := clock_timestamp();
   IF moment >= q.expires_at THEN
@@ -1102,12 +1075,6 @@ BEGIN
   END LOOP;
   RETURN total;
 END $$;
-
-CREATE FUNCTION public.demand_as_known(known boolean) RETURNS boolean
-    LANGUAGE sql
-    AS $$
-  SELECT require_fresh_state(known) -- deprecated name, called by version 0.5.0
-$$;
 
 CREATE FUNCTION public.environment_configuration_hash(environment uuid) RETURNS text
     LANGUAGE sql STABLE
@@ -1601,7 +1568,7 @@ BEGIN
   RETURN NOT EXISTS (
     SELECT FROM deployments_freeze f
      WHERE f.id = freeze_id AND (f.created_by_id = person OR has_freeze_author_left(f.id)
-       OR is_restore_freeze(f.id) AND NOT EXISTS (
+       OR f.origin = 'restore' AND NOT EXISTS (
          SELECT FROM list_usable_assignments(f.organisation_id) a
            JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
           WHERE a.person_id IS DISTINCT FROM person AND 'freeze' = ANY (r.rights))));
@@ -1633,33 +1600,6 @@ CREATE FUNCTION public.is_prose_column(table_name name, column_name name) RETURN
       '|incidents_(incident|note)|postmortems_wording|rollbacks_)'))
 $$;
 
-CREATE FUNCTION public.is_restore_freeze(freeze_id uuid) RETURNS boolean
-    LANGUAGE plpgsql STABLE
-    AS $$
--- Whether the portal set the freeze because its database was restored, copied or failed over.
-DECLARE
-  tenant text := coalesce(current_setting('app.organisation', true), '');
-  stored deployments_freeze;
-  is_deliberate boolean;
-BEGIN
-  SELECT * INTO stored FROM deployments_freeze f WHERE f.id = freeze_id;
-  IF NOT FOUND THEN RETURN false; END IF;
-  IF stored.origin <> '' THEN RETURN stored.origin = 'restore'; END IF;
-
-  -- Versions before 0.10.0 stored no origin, so only their fixed reason identifies a restore.
-  IF stored.together IS NULL OR stored.stops <> 'rollbacks'
-     OR NOT starts_with(stored.reason, 'The database was restored or taken over ') THEN
-    RETURN false;
-  END IF;
-  -- An operator can type that reason too. Their name is only on their own organisation's row, which row-level security
-  -- hides from other tenants, so suspend it for this query.
-  PERFORM set_config('app.organisation', '', true);
-  SELECT EXISTS (SELECT FROM deployments_freeze f WHERE f.together = stored.together
-                    AND (f.created_by_id IS NOT NULL OR f.origin = 'operator')) INTO is_deliberate;
-  PERFORM set_config('app.organisation', tenant, true);
-  RETURN NOT is_deliberate;
-END $$;
-
 CREATE FUNCTION public.is_tenant_accessible(organisation uuid) RETURNS boolean
     LANGUAGE sql STABLE
     AS $$
@@ -1686,7 +1626,9 @@ CREATE TABLE public.approvals_seat (
     roles character varying(60)[] NOT NULL,
     substitutes uuid[] NOT NULL,
     substitutes_from timestamp with time zone,
-    CONSTRAINT approvals_seat_position_check CHECK (("position" >= 0))
+    permission character varying(40) DEFAULT ''::character varying NOT NULL,
+    CONSTRAINT approvals_seat_position_check CHECK (("position" >= 0)),
+    CONSTRAINT first_slot_needs_request_permission CHECK ((((permission)::text = ''::text) OR ("position" > 1)))
 );
 
 CREATE TABLE public.approvals_vote (
@@ -1715,7 +1657,7 @@ CREATE FUNCTION public.is_voter_eligible(q public.approvals_question, s public.a
     LANGUAGE sql STABLE
     AS $$
   SELECT EXISTS (SELECT 1 FROM accounts_person p JOIN accounts_user u ON u.id = p.user_id
-    JOIN permitted_role_assignments(q) r ON r.person_id = p.id
+    JOIN permitted_slot_assignments(q, s) r ON r.person_id = p.id
     WHERE p.organisation_id = v.organisation_id AND p.id = v.person_id AND p.active AND u.is_active
       AND (p.id <> q.requester_id OR (p.id = q.monitor_owner_id AND may_monitor_owner_approve(q)))
       AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles)
@@ -2182,12 +2124,6 @@ BEGIN
   RETURN NULL;
 END $$;
 
-CREATE FUNCTION public.perhaps_one_person(organisation uuid) RETURNS TABLE(one uuid, other uuid, same text)
-    LANGUAGE sql STABLE
-    AS $$
-  SELECT * FROM possible_duplicate_accounts(organisation) -- deprecated name, called by version 0.5.0
-$$;
-
 CREATE FUNCTION public.permitted_role_assignments(q public.approvals_question) RETURNS TABLE(person_id uuid, slug text)
     LANGUAGE sql STABLE
     AS $$
@@ -2202,7 +2138,29 @@ CREATE FUNCTION public.permitted_role_assignments(q public.approvals_question) R
           OR (c.app_label = 'deployments' AND c.model = 'service' AND g.object_pk = q.service_id::text)
           OR (c.app_label = 'deployments' AND c.model = 'environment' AND g.object_pk = q.environment_id::text))
           AND is_permission_approved(h.id, q."right", g.object_pk))
+      -- The person can read the request, through any of their roles. `list_read_permissions` is the same rule in Python.
+      AND NOT EXISTS (
+        SELECT FROM (VALUES
+            ('see', q."right" <> 'propose' AND coalesce(q.environment_id, q.service_id) IS NOT NULL),
+            ('see_internal', q."right" IN ('approve', 'approve_restores', 'approve_destruction')
+                             AND q.kind <> 'control.change')
+          ) AS needed (codename, applies)
+          WHERE needed.applies AND NOT EXISTS (
+            SELECT FROM accounts_roleholding own
+              JOIN accounts_role own_role ON own_role.id = own.role_id
+              JOIN guardian_groupobjectpermission g ON g.group_id = own_role.group_id
+              JOIN auth_permission a ON a.id = g.permission_id
+              WHERE own.person_id = h.person_id AND a.codename = needed.codename
+                AND g.object_pk IN (q.organisation_id::text, q.service_id::text, q.environment_id::text)))
 $$;
+
+CREATE FUNCTION public.permitted_slot_assignments(q public.approvals_question, s public.approvals_seat) RETURNS TABLE(person_id uuid, slug text)
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+  q."right" := coalesce(nullif(s.permission, ''), q."right");
+  RETURN QUERY SELECT * FROM permitted_role_assignments(q);
+END $$;
 
 CREATE FUNCTION public.planned_step(organisation uuid, rollback uuid, place integer) RETURNS jsonb
     LANGUAGE sql STABLE
@@ -2565,6 +2523,7 @@ CREATE TABLE public.detection_standingagreement (
     configuration_hash character varying(64) DEFAULT ''::character varying NOT NULL,
     monitoring_revision integer DEFAULT 0 NOT NULL,
     is_pending_renewal boolean DEFAULT false NOT NULL,
+    accepts_unknown_migrations boolean DEFAULT false NOT NULL,
     CONSTRAINT configuration_hash_is_a_digest CHECK (((configuration_hash)::text ~ '^([0-9a-f]{64})?$'::text)),
     CONSTRAINT detection_standingagreement_every_minutes_check CHECK ((every_minutes >= 0)),
     CONSTRAINT detection_standingagreement_monitoring_revision_check CHECK ((monitoring_revision >= 0))
@@ -2605,6 +2564,7 @@ CREATE FUNCTION public.require_independent_approver(q public.approvals_question)
     AS $$
 DECLARE
   voters uuid[];
+  main_voters uuid[];  -- those in slots that need the request's permission
   conflicted uuid[] := q.involved;
 BEGIN
   IF q.break_glass_id IS NOT NULL THEN RETURN; END IF;
@@ -2620,6 +2580,9 @@ BEGIN
   voters := ARRAY(SELECT v.person_id FROM approvals_vote v
      WHERE v.organisation_id = q.organisation_id AND v.question_id = coalesce(q.beforehand_id, q.id)
        AND v.decision = 'approve' AND v.withdrawn_at IS NULL);
+  main_voters := ARRAY(SELECT v.person_id FROM approvals_vote v JOIN approvals_seat s ON s.id = v.seat_id
+     WHERE v.organisation_id = q.organisation_id AND v.question_id = coalesce(q.beforehand_id, q.id)
+       AND v.decision = 'approve' AND v.withdrawn_at IS NULL AND s.permission = '');
   IF q.beforehand_id IS NULL AND q.monitor_owner_id = ANY (voters) THEN
     -- Wait for a concurrent revocation.
     PERFORM 1 FROM detection_standingagreement a
@@ -2632,14 +2595,14 @@ BEGIN
       conflicted := array_remove(conflicted, q.monitor_owner_id);
     END IF;
   END IF;
-  IF cardinality(conflicted) > 0 AND NOT EXISTS (SELECT FROM unnest(voters) voter WHERE voter <> ALL (conflicted)) THEN
+  IF cardinality(conflicted) > 0 AND NOT EXISTS (SELECT FROM unnest(main_voters) voter WHERE voter <> ALL (conflicted)) THEN
     IF q.beforehand_id IS NOT NULL THEN
       RAISE EXCEPTION 'All users who gave the pre-approval were involved in causing this rollback.' USING ERRCODE = 'RG017';
     END IF;
     RAISE EXCEPTION 'Approval is required from a user who was not involved in this request.' USING ERRCODE = 'RG009';
   END IF;
   IF cardinality(voters) > 0 AND NOT EXISTS (
-      SELECT FROM unnest(voters) voter WHERE voter <> ALL (conflicted) AND NOT EXISTS (
+      SELECT FROM unnest(main_voters) voter WHERE voter <> ALL (conflicted) AND NOT EXISTS (
         SELECT FROM possible_duplicate_accounts(q.organisation_id) p
          WHERE p.one = voter AND p.other = ANY (voters || q.requester_id || q.involved))) THEN
     RAISE EXCEPTION 'The approvals may come from duplicate accounts of the same user.'
@@ -2739,10 +2702,10 @@ END $$;
 CREATE FUNCTION public.requires_approvers(q public.approvals_question, requirement jsonb) RETURNS boolean
     LANGUAGE sql STABLE
     AS $$
-  -- Whether the request has a slot for each `all_of` role, and enough slots that only `any_of` roles can fill.
+  -- Whether the request has a slot for each `all_of` entry, and enough slots that only `any_of` roles can fill.
   SELECT NOT EXISTS (
-    SELECT FROM (SELECT jsonb_build_array(role) AS roles, 1 AS needed
-                   FROM jsonb_array_elements(requirement -> 'all_of') role
+    SELECT FROM (SELECT jsonb_build_array(role) AS roles, count(*) AS needed
+                   FROM jsonb_array_elements(requirement -> 'all_of') role GROUP BY role
                  UNION ALL
                  SELECT requirement -> 'any_of', coalesce((requirement ->> 'needed')::int, 1)
                   WHERE requirement -> 'any_of' <> '[]') required
@@ -2784,21 +2747,9 @@ BEGIN
   RETURN NEW;
 END $$;
 
-CREATE FUNCTION public.reworded(said bytea, words jsonb) RETURNS bytea
-    LANGUAGE sql IMMUTABLE STRICT
-    AS $$
-  SELECT apply_redactions(said, words) -- deprecated name, called by version 0.5.0
-$$;
-
-CREATE FUNCTION public.rightful_holdings(q public.approvals_question) RETURNS TABLE(person_id uuid, slug text)
-    LANGUAGE sql STABLE
-    AS $$
-  SELECT * FROM permitted_role_assignments(q) -- deprecated name, called by version 0.5.0
-$$;
-
 CREATE FUNCTION public.rollbacks_schema_epoch() RETURNS integer
     LANGUAGE sql IMMUTABLE
-    AS $$SELECT 4$$;
+    AS $$SELECT 5$$;
 
 CREATE FUNCTION public.set_step_approval_requirement() RETURNS trigger
     LANGUAGE plpgsql
@@ -2838,18 +2789,6 @@ BEGIN
   END IF;
   RETURN NEW;
 END $$;
-
-CREATE FUNCTION public.voter_still_may(q public.approvals_question, s public.approvals_seat, v public.approvals_vote) RETURNS boolean
-    LANGUAGE sql STABLE
-    AS $$
-  SELECT is_voter_eligible(q, s, v) -- deprecated name, called by version 0.5.0
-$$;
-
-CREATE FUNCTION public.words_for(p public.accounts_person, pseudonym text, address text, OUT everywhere jsonb, OUT alone jsonb, OUT theirs jsonb, OUT seek text) RETURNS record
-    LANGUAGE sql STABLE
-    AS $$
-  SELECT * FROM redaction_rules(p, pseudonym, address) -- deprecated name, called by version 0.5.0
-$$;
 
 CREATE FUNCTION public.works_alone(organisation uuid, person uuid) RETURNS boolean
     LANGUAGE sql STABLE
@@ -3329,7 +3268,7 @@ CREATE TABLE public.checklists_checklist (
     "position" smallint NOT NULL,
     created_at timestamp with time zone NOT NULL,
     key character varying(40) DEFAULT ''::character varying NOT NULL,
-    kind character varying(20) DEFAULT ''::character varying NOT NULL,
+    kind character varying(20) DEFAULT 'general'::character varying NOT NULL,
     CONSTRAINT checklists_checklist_position_check CHECK (("position" >= 0))
 );
 
@@ -3489,13 +3428,6 @@ CREATE TABLE public.communications_device (
     kind character varying(8) DEFAULT 'phone'::character varying NOT NULL
 );
 
-CREATE TABLE public.communications_heard (
-    id uuid NOT NULL,
-    organisation_id uuid NOT NULL,
-    subscription_id uuid NOT NULL,
-    incident_id uuid NOT NULL
-);
-
 CREATE TABLE public.communications_incidentchannel (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -3610,7 +3542,7 @@ CREATE TABLE public.communications_notice (
     alert_id uuid,
     scope_ids uuid[],
     silence_after timestamp with time zone,
-    kind character varying(32) DEFAULT ''::character varying NOT NULL,
+    kind character varying(32) DEFAULT 'other'::character varying NOT NULL,
     CONSTRAINT communications_notice_attempts_check CHECK ((attempts >= 0)),
     CONSTRAINT communications_notice_subscribers_check CHECK ((subscribers >= 0)),
     CONSTRAINT notification_has_a_destination CHECK (((connection_id IS NOT NULL) OR (((way)::text = 'mail'::text) AND (device_id IS NULL) AND (person_id IS NOT NULL)) OR ((device_id IS NOT NULL) AND (person_id IS NOT NULL)))),
@@ -3826,6 +3758,10 @@ CREATE TABLE public.databases_schemaexemption (
     reason character varying(200) NOT NULL,
     created_by_id uuid NOT NULL,
     created_at timestamp with time zone NOT NULL,
+    was_approval_checked boolean DEFAULT false NOT NULL,
+    migration text DEFAULT ''::text NOT NULL,
+    last_reported_at timestamp with time zone,
+    CONSTRAINT only_migration_exemptions_name_a_migration CHECK (((((kind)::text = ANY ((ARRAY['migration_reversed'::character varying, 'migration_misreported'::character varying])::text[])) AND (NOT (migration = ''::text)) AND (last_reported_at IS NOT NULL)) OR ((NOT ((kind)::text = ANY ((ARRAY['migration_reversed'::character varying, 'migration_misreported'::character varying])::text[]))) AND (migration = ''::text)))),
     CONSTRAINT only_unused_objects_have_a_key CHECK (((((kind)::text = 'unused_object'::text) OR (object_key = ''::text)) AND (1 = (
 CASE
     WHEN ((kind)::text = 'unused_object'::text) THEN 1
@@ -4030,9 +3966,9 @@ CREATE TABLE public.deployments_freeze (
     repeat_until date,
     starts_at timestamp with time zone,
     time_zone character varying(64) DEFAULT ''::character varying NOT NULL,
-    origin character varying(12) DEFAULT ''::character varying NOT NULL,
+    origin character varying(12) NOT NULL,
     CONSTRAINT freeze_ends_after_start CHECK ((ends_at > starts_at)),
-    CONSTRAINT freeze_origin_is_valid CHECK ((((origin)::text = ANY ((ARRAY[''::character varying, 'user'::character varying, 'operator'::character varying])::text[])) OR ((created_by_id IS NULL) AND ((origin)::text = 'restore'::text) AND ((scope)::text = 'all'::text) AND ((stops)::text = 'rollbacks'::text)))),
+    CONSTRAINT freeze_origin_is_valid CHECK ((((origin)::text = ANY ((ARRAY['user'::character varying, 'operator'::character varying])::text[])) OR ((created_by_id IS NULL) AND ((origin)::text = 'restore'::text) AND ((scope)::text = 'all'::text) AND ((stops)::text = 'rollbacks'::text)))),
     CONSTRAINT freeze_recurrence_is_valid CHECK (((((repeat)::text = ''::text) AND (repeat_until IS NULL)) OR ((ends_at IS NOT NULL) AND ((repeat)::text = ANY ((ARRAY['daily'::character varying, 'weekly'::character varying, 'monthly'::character varying, 'yearly'::character varying])::text[]))))),
     CONSTRAINT freeze_scope_is_valid CHECK (((scope)::text = ANY ((ARRAY['environment'::character varying, 'service'::character varying, 'organisation'::character varying, 'all'::character varying])::text[]))),
     CONSTRAINT freeze_target_is_valid CHECK (((stops)::text = ANY ((ARRAY['rollbacks'::character varying, 'deployments'::character varying])::text[]))),
@@ -4879,6 +4815,29 @@ CREATE TABLE public.postmortems_wording_copy (
     author_ids jsonb NOT NULL
 );
 
+CREATE TABLE public.providers_connection (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    name character varying(120) NOT NULL,
+    provider character varying(40) NOT NULL,
+    base_url character varying(500) NOT NULL,
+    settings jsonb NOT NULL,
+    sealed_credentials text NOT NULL,
+    version integer NOT NULL,
+    created_by_id uuid,
+    created_at timestamp with time zone NOT NULL,
+    checked_at timestamp with time zone,
+    check_ok boolean,
+    findings jsonb NOT NULL,
+    removed_at timestamp with time zone,
+    runner_id uuid,
+    credentials_destination jsonb,
+    separate_version integer,
+    credentials_expire_on date,
+    CONSTRAINT providers_connection_separate_version_check CHECK ((separate_version >= 0)),
+    CONSTRAINT providers_connection_version_check CHECK ((version >= 0))
+);
+
 CREATE TABLE public.providers_delivery (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -4931,6 +4890,7 @@ CREATE TABLE public.providers_runner (
     outage_reported_at timestamp with time zone,
     environment_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL,
     unused_patterns text[] DEFAULT '{}'::text[] NOT NULL,
+    outdated_reported_at timestamp with time zone,
     CONSTRAINT enrolment_token_expires CHECK (((enrolment_token_hash IS NULL) OR (enrolment_expires_at IS NOT NULL))),
     CONSTRAINT revoked_runner_has_no_secrets CHECK (((revoked_at IS NULL) OR ((encrypted_signing_key = ''::text) AND (enrolment_token_hash IS NULL) AND (token_hash IS NULL))))
 );
@@ -4963,12 +4923,6 @@ CREATE TABLE public.providers_runnerjob (
     collected_at timestamp with time zone
 );
 
-CREATE TABLE public.readiness_auditlogcursor (
-    id uuid NOT NULL,
-    organisation_id uuid NOT NULL,
-    seq bigint NOT NULL
-);
-
 CREATE TABLE public.readiness_environmentreadiness (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -4976,7 +4930,6 @@ CREATE TABLE public.readiness_environmentreadiness (
     state character varying(12) NOT NULL,
     results jsonb NOT NULL,
     checked_at timestamp with time zone,
-    inputs_hash character varying(64) NOT NULL,
     inputs_checked_at timestamp with time zone,
     due_at timestamp with time zone NOT NULL,
     first_requested_at timestamp with time zone,
@@ -5376,7 +5329,6 @@ CREATE TABLE public.webhooks_webhookendpoint (
     masked_url text NOT NULL,
     events character varying(80)[] NOT NULL,
     owner_id uuid NOT NULL,
-    cursor bigint NOT NULL,
     disabled_reason character varying(20) NOT NULL,
     failing_since timestamp with time zone,
     leased_until timestamp with time zone,
@@ -5720,12 +5672,6 @@ ALTER TABLE ONLY public.communications_device
 
 ALTER TABLE ONLY public.communications_device
     ADD CONSTRAINT communications_device_wall UNIQUE (organisation_id, id);
-
-ALTER TABLE ONLY public.communications_heard
-    ADD CONSTRAINT communications_heard_pkey PRIMARY KEY (id);
-
-ALTER TABLE ONLY public.communications_heard
-    ADD CONSTRAINT communications_heard_wall UNIQUE (organisation_id, id);
 
 ALTER TABLE ONLY public.communications_incidentchannel
     ADD CONSTRAINT communications_incidentchannel_pkey PRIMARY KEY (id);
@@ -6348,9 +6294,6 @@ ALTER TABLE ONLY public.checks_probe
 ALTER TABLE ONLY public.readiness_problem
     ADD CONSTRAINT one_problem_per_cause UNIQUE (environment_id, cause);
 
-ALTER TABLE ONLY public.readiness_auditlogcursor
-    ADD CONSTRAINT one_readiness_cursor_per_organisation UNIQUE (organisation_id);
-
 ALTER TABLE ONLY public.providers_receipt
     ADD CONSTRAINT one_receipt_per_fingerprint UNIQUE (organisation_id, connection_id, fingerprint);
 
@@ -6543,12 +6486,6 @@ ALTER TABLE ONLY public.providers_runnerjob
 ALTER TABLE ONLY public.providers_runnerjob
     ADD CONSTRAINT providers_runnerjob_wall UNIQUE (organisation_id, id);
 
-ALTER TABLE ONLY public.readiness_auditlogcursor
-    ADD CONSTRAINT readiness_auditlogcursor_pkey PRIMARY KEY (id);
-
-ALTER TABLE ONLY public.readiness_auditlogcursor
-    ADD CONSTRAINT readiness_auditlogcursor_wall UNIQUE (organisation_id, id);
-
 ALTER TABLE ONLY public.readiness_environmentreadiness
     ADD CONSTRAINT readiness_environmentreadiness_environment_id_key UNIQUE (environment_id);
 
@@ -6698,9 +6635,6 @@ ALTER TABLE ONLY public.providers_delivery
 
 ALTER TABLE ONLY public.communications_maintenancepart
     ADD CONSTRAINT unique_maintenance_component UNIQUE (maintenance_id, component_id);
-
-ALTER TABLE ONLY public.communications_heard
-    ADD CONSTRAINT unique_notified_incident UNIQUE (subscription_id, incident_id);
 
 ALTER TABLE ONLY public.communications_notifiedrecipient
     ADD CONSTRAINT unique_notified_recipient UNIQUE NULLS NOT DISTINCT (incident_id, maintenance_id, subscription_id, route_id);
@@ -6937,10 +6871,6 @@ CREATE INDEX communications_counterpart_named_by_id_13a8ad82 ON public.communica
 CREATE INDEX communications_dailychecksummary_environment_id_614a62b0 ON public.communications_dailychecksummary USING btree (environment_id);
 
 CREATE INDEX communications_device_person_id_853b3257 ON public.communications_device USING btree (person_id);
-
-CREATE INDEX communications_heard_incident_id_fb0af4f3 ON public.communications_heard USING btree (incident_id);
-
-CREATE INDEX communications_heard_subscription_id_db9a9361 ON public.communications_heard USING btree (subscription_id);
 
 CREATE INDEX communications_incidentchannel_connection_id_11be4431 ON public.communications_incidentchannel USING btree (connection_id);
 
@@ -7604,8 +7534,6 @@ CREATE TRIGGER baseline_is_authorised BEFORE INSERT ON public.approvals_baseline
 
 CREATE TRIGGER baseline_is_immutable BEFORE DELETE OR UPDATE ON public.approvals_baseline FOR EACH ROW EXECUTE FUNCTION public.reject_change();
 
-CREATE TRIGGER bind_connection_credentials BEFORE INSERT ON public.providers_connection FOR EACH ROW WHEN ((new.credentials_destination IS NULL)) EXECUTE FUNCTION public.bind_connection_credentials();
-
 CREATE TRIGGER break_glass_covers_request BEFORE INSERT OR UPDATE OF state ON public.approvals_question FOR EACH ROW WHEN ((((new.state)::text = 'granted'::text) AND (new.break_glass_id IS NOT NULL))) EXECUTE FUNCTION public.check_break_glass_grant();
 
 CREATE CONSTRAINT TRIGGER break_glass_is_recorded AFTER INSERT OR UPDATE ON public.approvals_breakglass DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_audit_event();
@@ -7777,6 +7705,8 @@ CREATE TRIGGER vote_is_immutable BEFORE UPDATE ON public.approvals_vote FOR EACH
 CREATE TRIGGER vote_is_never_deleted BEFORE DELETE ON public.approvals_vote FOR EACH ROW EXECUTE FUNCTION public.reject_change();
 
 CREATE CONSTRAINT TRIGGER vote_is_recorded AFTER INSERT ON public.approvals_vote DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_state_change_event();
+
+CREATE CONSTRAINT TRIGGER vote_move_is_recorded AFTER UPDATE OF seat_id ON public.approvals_vote DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_audit_event();
 
 CREATE CONSTRAINT TRIGGER withdrawal_is_recorded AFTER UPDATE OF withdrawn_at ON public.approvals_vote DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_audit_event();
 
@@ -8148,15 +8078,6 @@ ALTER TABLE ONLY public.communications_device
 
 ALTER TABLE ONLY public.communications_device
     ADD CONSTRAINT communications_device_person_wall FOREIGN KEY (organisation_id, person_id) REFERENCES public.accounts_person(organisation_id, id);
-
-ALTER TABLE ONLY public.communications_heard
-    ADD CONSTRAINT communications_heard_incident_wall FOREIGN KEY (organisation_id, incident_id) REFERENCES public.incidents_incident(organisation_id, id);
-
-ALTER TABLE ONLY public.communications_heard
-    ADD CONSTRAINT communications_heard_organisation_id_109f5ee2_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
-
-ALTER TABLE ONLY public.communications_heard
-    ADD CONSTRAINT communications_heard_subscription_wall FOREIGN KEY (organisation_id, subscription_id) REFERENCES public.communications_subscription(organisation_id, id);
 
 ALTER TABLE ONLY public.communications_incidentchannel
     ADD CONSTRAINT communications_incid_organisation_id_6129948c_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
@@ -8995,9 +8916,6 @@ ALTER TABLE ONLY public.providers_runnerjob
 ALTER TABLE ONLY public.providers_runnerjob
     ADD CONSTRAINT providers_runnerjob_runner_wall FOREIGN KEY (organisation_id, runner_id) REFERENCES public.providers_runner(organisation_id, id);
 
-ALTER TABLE ONLY public.readiness_auditlogcursor
-    ADD CONSTRAINT readiness_auditlogcu_organisation_id_2ff1e301_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
-
 ALTER TABLE ONLY public.readiness_environmentreadiness
     ADD CONSTRAINT readiness_environmen_organisation_id_3189ffa5_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
@@ -9259,8 +9177,6 @@ ALTER TABLE public.communications_dailychecksummary ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.communications_device ENABLE ROW LEVEL SECURITY;
 
-ALTER TABLE public.communications_heard ENABLE ROW LEVEL SECURITY;
-
 ALTER TABLE public.communications_incidentchannel ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.communications_link ENABLE ROW LEVEL SECURITY;
@@ -9481,8 +9397,6 @@ CREATE POLICY organisation_wall ON public.communications_dailychecksummary USING
 
 CREATE POLICY organisation_wall ON public.communications_device USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
-CREATE POLICY organisation_wall ON public.communications_heard USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
-
 CREATE POLICY organisation_wall ON public.communications_incidentchannel USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.communications_link USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
@@ -9651,8 +9565,6 @@ CREATE POLICY organisation_wall ON public.providers_runner USING ((NULLIF(COALES
 
 CREATE POLICY organisation_wall ON public.providers_runnerjob USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
-CREATE POLICY organisation_wall ON public.readiness_auditlogcursor USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
-
 CREATE POLICY organisation_wall ON public.readiness_environmentreadiness USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.readiness_gateoverride USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
@@ -9726,8 +9638,6 @@ ALTER TABLE public.providers_rejecteddelivery ENABLE ROW LEVEL SECURITY;
 ALTER TABLE public.providers_runner ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.providers_runnerjob ENABLE ROW LEVEL SECURITY;
-
-ALTER TABLE public.readiness_auditlogcursor ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.readiness_environmentreadiness ENABLE ROW LEVEL SECURITY;
 
@@ -9853,6 +9763,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('approvals', '0026_automatic_requests', now()),
     ('approvals', '0027_self_approval_reach', now()),
     ('approvals', '0028_request_reasons', now()),
+    ('approvals', '0029_vote_matching', now()),
+    ('approvals', '0030_voters_can_read', now()),
+    ('approvals', '0031_slot_permissions', now()),
     ('auth', '0001_initial', now()),
     ('auth', '0002_alter_permission_name_max_length', now()),
     ('auth', '0003_alter_user_email_max_length', now()),
@@ -9876,6 +9789,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('checklists', '0004_rename_constraints', now()),
     ('checklists', '0005_keys_and_item_kinds', now()),
     ('checklists', '0006_checklist_kinds', now()),
+    ('checklists', '0007_backfill_kinds', now()),
     ('checks', '0001_initial', now()),
     ('checks', '0001_tables', now()),
     ('checks', '0002_probe', now()),
@@ -9911,12 +9825,15 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('communications', '0018_check_summary_threshold', now()),
     ('communications', '0019_notification_scope', now()),
     ('communications', '0020_start_consumers', now()),
+    ('communications', '0021_pending_update_links', now()),
     ('contenttypes', '0001_initial', now()),
     ('contenttypes', '0002_remove_content_type_name', now()),
     ('databases', '0001_schema_snapshots', now()),
     ('databases', '0002_outages_and_gate_reads', now()),
     ('databases', '0003_applied_repairs', now()),
     ('databases', '0004_hosted_databases', now()),
+    ('databases', '0005_confirmed_no_database', now()),
+    ('databases', '0006_migration_exemptions', now()),
     ('deployments', '0001_initial', now()),
     ('deployments', '0001_tables', now()),
     ('deployments', '0002_freezes', now()),
@@ -9970,6 +9887,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('deployments', '0042_maintenance_mode', now()),
     ('deployments', '0043_has_workers', now()),
     ('deployments', '0044_stored_mismatch', now()),
+    ('deployments', '0045_freeze_origins', now()),
     ('detection', '0001_signals', now()),
     ('detection', '0002_agreed_beforehand', now()),
     ('detection', '0003_told_late', now()),
@@ -9994,6 +9912,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('detection', '0022_replaced_proposals', now()),
     ('detection', '0023_after_switch_commands', now()),
     ('detection', '0024_alert_resumption', now()),
+    ('detection', '0025_accepted_unknown_migrations', now()),
     ('drills', '0001_drills', now()),
     ('drills', '0002_standard_names', now()),
     ('drills', '0003_unattended_drills', now()),
@@ -10055,11 +9974,13 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('notifications', '0003_channel_failures', now()),
     ('notifications', '0004_push_apps', now()),
     ('notifications', '0005_kinds_and_quotas', now()),
+    ('notifications', '0006_backfill_kinds', now()),
     ('paging', '0001_move_models', now()),
     ('paging', '0002_repeats', now()),
     ('paging', '0003_manual_pages', now()),
     ('paging', '0004_erase_page_messages', now()),
     ('paging', '0005_failure_pages', now()),
+    ('paging', '0006_complete_pages', now()),
     ('playbooks', '0001_initial', now()),
     ('playbooks', '0001_tables', now()),
     ('playbooks', '0002_promises', now()),
@@ -10079,6 +10000,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('playbooks', '0010_organisation_playbooks', now()),
     ('playbooks', '0011_playbook_file_deleted_at', now()),
     ('playbooks', '0012_revision_authors', now()),
+    ('playbooks', '0013_convert_documents_to_utf8', now()),
     ('postmortems', '0001_postmortems', now()),
     ('postmortems', '0002_standard_names', now()),
     ('postmortems', '0003_rename_constraints', now()),
@@ -10099,11 +10021,14 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('providers', '0009_connection_separate_version', now()),
     ('providers', '0010_credentials_expiry', now()),
     ('providers', '0011_rename_constraints', now()),
+    ('providers', '0012_drop_binding_trigger', now()),
+    ('providers', '0013_runner_outdated_reported_at', now()),
     ('readiness', '0001_stored_readiness', now()),
     ('readiness', '0002_problems_and_overrides', now()),
     ('readiness', '0003_urgent_checks', now()),
     ('readiness', '0004_check_records', now()),
     ('readiness', '0005_daily_summary', now()),
+    ('readiness', '0006_drop_audit_log_cursor', now()),
     ('rollbacks', '0001_initial', now()),
     ('rollbacks', '0001_tables', now()),
     ('rollbacks', '0002_promises', now()),
@@ -10152,6 +10077,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('rollbacks', '0036_state_labels', now()),
     ('rollbacks', '0037_move_responses', now()),
     ('rollbacks', '0038_response_advice', now()),
+    ('rollbacks', '0039_drop_function_wrappers', now()),
+    ('rollbacks', '0040_schema_epoch', now()),
     ('sessions', '0001_initial', now()),
     ('socialaccount', '0001_initial', now()),
     ('socialaccount', '0002_token_max_lengths', now()),
@@ -10167,6 +10094,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('status_pages', '0006_connection_routes', now()),
     ('status_pages', '0007_data_loss_notice', now()),
     ('status_pages', '0008_start_notices', now()),
+    ('status_pages', '0009_drop_notified_incidents', now()),
     ('timeline', '0001_initial', now()),
     ('timeline', '0001_tables', now()),
     ('timeline', '0002_promises', now()),
@@ -10185,4 +10113,5 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('timeline', '0009_clock_state', now()),
     ('usersessions', '0001_initial', now()),
     ('webhooks', '0001_tables', now()),
-    ('webhooks', '0002_start_seq', now());
+    ('webhooks', '0002_start_seq', now()),
+    ('webhooks', '0003_drop_cursor', now());
