@@ -22,5 +22,6 @@ def get_build_prefix() -> str:
 
 def build_application_name(configured_name: str) -> str:
     """Return the prefix, followed by the operator's name for the sessions, or else by this process's PID and host."""
+    #: PGAPPNAME [database]: Replaces the process ID and host in the names of the portal's Postgres sessions.
     process_name = configured_name or os.environ.get("PGAPPNAME") or f"{os.getpid()}@{socket.gethostname()}"
     return f"{get_build_prefix()}{process_name}"[:MAX_NAME_LENGTH]

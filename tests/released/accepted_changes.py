@@ -18,6 +18,7 @@ ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the rea
             "bin/portal reseal was removed",
             "bin/portal restore no longer accepts --aside",
             "bin/portal unfreeze no longer accepts --second",
+            "bin/verify-record was removed",
         ),
         "it was deprecated",
     ),
@@ -31,8 +32,8 @@ ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the rea
     ),
     **dict.fromkeys(
         (
-            "subject_kinds: auditlogcursor was removed",
-            "subject_kinds: heard was removed",
+            "subject_kinds: auditlogcursor (readiness_auditlogcursor) was removed",
+            "subject_kinds: heard (communications_heard) was removed",
             "tables: communications_heard was removed",
             "tables: readiness_auditlogcursor was removed",
         ),
