@@ -101,7 +101,6 @@ def _select_open_slots(approval_request: ApprovalRequest, position: int | None) 
         return open_slots
     matches = [slot for slot in open_slots if slot.position == position]
     if not matches:
-        # "seat" is the released field name for a slot position.
         raise InvalidInputError("No pending approval found at this position.", field="approver_slot")
     return matches
 

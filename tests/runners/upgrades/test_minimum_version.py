@@ -123,6 +123,18 @@ def test_only_a_proposal_that_needs_the_runner_is_refused(team):
     assert response.status_code == 201, response.text
 
 
+def test_blocked_plan_shows_its_commands_as_code(team):
+    poll("0.10.0")
+    browser = sign_in(PersonFactory(organisation=team.organisation, roles=["admin"]), force=True)
+    environment = Environment.objects.get(service__slug="shop")
+
+    page = browser.get(reverse("rollbacks:new"), {"environment": environment.pk}, follow=True).text
+
+    banner = page.partition("This plan is blocked.")[2].partition("</p>")[0]
+    assert f"{UPGRADE_COMMAND}</code>" in banner
+    assert "`" not in banner
+
+
 @pytest.mark.parametrize(
     ("version", "has_command", "is_newer"), [("0.10.0", True, False), ("0.11.0", False, False), ("99.0.0", False, True)]
 )
