@@ -58,7 +58,6 @@ SUGGESTED_ACTION_MODULES = {
     "apps/chat/proposal_form.py": "warns about anything but a rollback of the code",
 }
 KEY_PARSING_MODULES = {
-    "apps/notifications/kinds.py": "classifies the rows that earlier versions queued without a kind",
     **dict.fromkeys(
         [
             "apps/communications/approvals/approval_notifications.py",

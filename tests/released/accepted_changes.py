@@ -12,9 +12,11 @@ ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the rea
     "/incidents/<>/updates/ status_pages:create_update was removed": "no page posted to it",
     **dict.fromkeys(
         (
+            "bin/portal doctor no longer accepts --skip-checks",
             "bin/portal faults no longer accepts --keep",
             "bin/portal person apart was removed",
             "bin/portal prepare no longer accepts --alone",
+            "bin/portal prepare no longer accepts --skip-checks",
             "bin/portal reseal was removed",
             "bin/portal restore no longer accepts --aside",
             "bin/portal unfreeze no longer accepts --second",

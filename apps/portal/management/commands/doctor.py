@@ -28,7 +28,6 @@ class Command(BaseCommand):
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        """Add the options. Django adds --skip-checks only to commands that run system checks."""
         parser.add_argument("--worker", action="store_true", help="only check that a worker passes its self-test")
         parser.add_argument(
             "--audit", action="store_true", help="only check installed packages for known vulnerabilities"
@@ -36,7 +35,6 @@ class Command(BaseCommand):
         parser.add_argument(
             "--backup", nargs="+", metavar="FILE", help="only check that these backups have the keys to their secrets"
         )
-        parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: str, **options: Any) -> None:
         if options["audit"]:

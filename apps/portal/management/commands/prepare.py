@@ -45,7 +45,6 @@ class Command(BaseCommand):
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        """Add the options. Django adds --skip-checks only to commands that run system checks."""
         parser.add_argument("--demo", action="store_true", help="also seed the demo data")
         parser.add_argument("--new-keys", action="store_true", help="accept a changed SECRET_KEY or ENCRYPTION_KEYS")
         parser.add_argument(
@@ -54,7 +53,6 @@ class Command(BaseCommand):
             help="single-machine database: adopt this machine's keys and instance name",
         )
         parser.add_argument("--setup-link", action="store_true", help="print a setup link if no organisation exists")
-        parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: str, **options: Any) -> None:
         """Check the preconditions and prepare the database, under an advisory lock."""
