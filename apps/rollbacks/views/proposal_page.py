@@ -16,7 +16,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.core.exceptions import NotFoundError
 from apps.core.forms import clean_or_raise
-from apps.deployments.models import Deployment, Environment, Reservation
+from apps.deployments.models import Deployment, Environment, ImageState, Reservation
 from apps.deployments.permissions import get_release_visibility
 from apps.deployments.scheduling import find_window, get_active_reservations
 from apps.deployments.services import resolve_deployment_id
@@ -248,7 +248,7 @@ class ProposalPage:
             "unstored_releases": unstored_releases,
             "unstored_target": unstored_target,
             "no_target_reason": "" if target_id else self._explain_no_default(options),
-            "needs_reason": bool(preview.target and preview.target != preview.source and get_verdict(preview.target)),
+            "needs_reason": _needs_reason(preview),
             "reason": self.form.get_text("reason"),
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
             "stale_reasons": list(lifecycle.list_current_stale_reasons(playbook).values()),
@@ -461,3 +461,11 @@ def _find_unfinished_run(incident: Incident) -> Rollback | None:
 def _list_input_specs(definition: Definition, inputs: dict[str, object]) -> list[Input]:
     """Return the inputs for both the default and the current values, so that the fields stay in place on the page."""
     return [spec for values in ({}, inputs) for spec in mark_required_inputs(definition, values).inputs]
+
+
+def _needs_reason(preview: ProposalPreview) -> bool:
+    """Return whether the release that the steps send is refused without a reason. It need not be the selected one."""
+    target = preview.target
+    if target is None or target == preview.source:
+        return False
+    return bool(get_verdict(target) or (target.image_report and target.image_report.state == ImageState.MISSING))
