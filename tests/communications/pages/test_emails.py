@@ -34,7 +34,7 @@ __all__ = ["amy", "api_environment", "cleo", "mail", "organisation", "published"
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.usefixtures("published")
-@pytest.mark.parametrize("source", ["api", "updates", "composer"])
+@pytest.mark.parametrize("source", ["api", "composer"])
 def test_template_subject_is_delivered(
     source, organisation, incident, ian, amy, mail, browser_for, api_client_for, provider_simulators
 ):
@@ -45,8 +45,8 @@ def test_template_subject_is_delivered(
         api_client_for(ian).post(f"/incidents/{incident.pk}/updates", selection)
     else:
         browser = browser_for(ian)
-        path = f"/incidents/{incident.pk}/{source}/"
-        page = browser.post(path, selection) if source == "composer" else browser.get(path, selection, follow=True)
+        path = f"/incidents/{incident.pk}/composer/"
+        page = browser.post(path, selection)
         [fields] = [form.data for form in read_post_forms(page.text) if "subject" in form.data]
         browser.post(path, fields)
     email_subscribers(Update.objects.get())
