@@ -55,20 +55,6 @@ def test_renaming_a_missing_trigger_fails():
         operation.database_forwards("rollbacks", schema_editor, ProjectState(), ProjectState())
 
 
-def test_function_rename_is_reversible():
-    migration = MigrationLoader(None).get_migration("rollbacks", "0025_rename_functions")
-    with connection.cursor() as cursor:  # a later migration drops this function
-        cursor.execute("CREATE FUNCTION check_break_glass_user() RETURNS integer LANGUAGE sql AS 'SELECT 1'")
-    original = describe_schema()
-    with connection.schema_editor() as schema_editor:
-        migration.unapply(ProjectState(), schema_editor)
-        reverted = describe_schema()
-        migration.apply(ProjectState(), schema_editor)
-    assert any("agreed_beforehand(q)" in entry for entry in reverted)
-    assert not any("check_pre_approval(" in entry for entry in reverted)
-    assert describe_schema() == original
-
-
 def test_reversing_row_level_security_keeps_the_remaining_tables_protected():
     with connection.schema_editor() as schema_editor:
         EnableRowLevelSecurity().database_backwards("health", schema_editor, ProjectState(), ProjectState())

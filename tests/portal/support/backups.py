@@ -56,6 +56,7 @@ class NewerBackup(Backup):
         self.rows = read_rows()
 
     def replace_rows(self) -> None:
+        connection.check_constraints()  # or the deferred trigger would chain events that are deleted below
         with constraints_disabled() as cursor:
             cursor.execute("DROP TABLE IF EXISTS restore_journal, restore_history")
             for table in read_rows():
