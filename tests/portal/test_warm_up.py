@@ -33,6 +33,7 @@ from unittest.mock import patch
 import django
 django.setup()
 from rollback_portal import celery
+patch("apps.portal.database.startup.wait_for_migrations").start()  # this database is never migrated
 with patch("apps.rollbacks.engine.worker.Poller", side_effect=report_and_exit):
     celery.start_polling()
 """

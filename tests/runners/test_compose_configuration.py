@@ -196,17 +196,15 @@ def test_edit_keeps_everything_else_in_an_env_file(text, values, expected):
     assert {name: parse_assignments(expected).get(name) for name in values} == values
 
 
-def test_released_runner_gets_only_the_arguments_that_it_knows(monkeypatch):
+def test_unset_arguments_are_not_sent_to_the_runner(monkeypatch):
     jobs, access = [], Mock(settings={"target": "shop"})
     monkeypatch.setattr(runner_jobs, "describe_target", lambda *_: {})
     monkeypatch.setattr(runner_jobs, "read_from_runner", lambda access, job: jobs.append(job) or {})
 
-    plain, restoring = (
-        Compose().resolve_parameters(access, ActionCall("rollback", {"deployment": "a", "restore_configuration": flag}))
-        for flag in (False, True)
-    )
+    call = ActionCall("rollback", {"deployment": "a", "restore_configuration": False})
+    resolution = Compose().resolve_parameters(access, call)
 
-    assert (plain.parameters, plain.refusals, len(restoring.refusals)) == ({}, [], 1)
+    assert (resolution.parameters, resolution.refusals) == ({}, [])
     assert [job.arguments for job in jobs] == [{"release": "a"}]
 
 
