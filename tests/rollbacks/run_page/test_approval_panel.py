@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
 from django.urls import reverse
 
@@ -14,6 +16,7 @@ from tests.incidents.factories import record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.busy_incident import propose_full_rollback
 from tests.rollbacks.support.uncommitted import scenario
+from tests.rollbacks.time_travel import backdate_rows
 from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
@@ -95,6 +98,9 @@ def test_why_states_a_failed_verification_if_no_reason_was_given(scenario: Scena
 
 def test_approver_of_a_fix_sees_the_error_rate_before_the_live_release(scenario: Scenario) -> None:
     environment = scenario.environment
+    # The shared rows have any age up to five minutes, so the replaced release might start after these rounds.
+    for rows in (environment.deployments.all(), environment.live_periods.all()):
+        backdate_rows(rows, timedelta(hours=1))
     record_rounds(environment, "....", ago=100)
     deploy(environment, "v2.32.0", ago=60)
     record_rounds(environment, "x" * 5)
