@@ -20,13 +20,15 @@ def track_version(runner: Runner) -> None:
     if runner.is_outdated == was_reported:
         return
     rows = Runner.objects.filter(pk=runner.pk, version=runner.version, revoked_at=None)
-    details = {"name": runner.name, "version": runner.version}
+    name, version = runner.name, runner.version
     with transaction.atomic():
         if was_reported:
             if rows.exclude(outdated_reported_at=None).update(outdated_reported_at=None):
-                record_event(events.RUNNER_UPGRADED, runner, by=SYSTEM, **details)
+                record_event(events.RUNNER_UPGRADED, runner, by=SYSTEM, name=name, version=version)
         elif rows.filter(outdated_reported_at=None).update(outdated_reported_at=Now()):
-            record_event(events.RUNNER_OUTDATED, runner, by=SYSTEM, minimum=MIN_SUPPORTED_VERSION, **details)
+            record_event(
+                events.RUNNER_OUTDATED, runner, by=SYSTEM, name=name, version=version, minimum=MIN_SUPPORTED_VERSION
+            )
 
 
 def describe_outdated(runner: Runner) -> str:
