@@ -37,6 +37,7 @@ x-portal: &portal
 x-environment: &environment
   DATABASE_URL: "postgresql://portal:${DATABASE_PASSWORD:?run bin/secrets first}@postgres:5432/portal"
   REDIS_URL: redis://valkey:6379/0
+  PGAPPNAME: "${PGAPPNAME:-}"
   SECRET_KEY: "${SECRET_KEY:?run bin/secrets first}"
   ENCRYPTION_KEYS: "${ENCRYPTION_KEYS:?run bin/secrets first}"
   ALLOWED_HOSTS: "localhost,${ALLOWED_HOSTS:-127.0.0.1}"
