@@ -1,4 +1,4 @@
-"""The rounds of synthetic checks, the observations of live releases, and the failures of environments."""
+"""The rounds of synthetic checks, the observations of live releases, and environments' conditions and failures."""
 
 from __future__ import annotations
 
@@ -321,6 +321,54 @@ class SmokeTest(OrganisationRow):
     @property
     def is_regression(self) -> bool:
         return self.counts_against_release and bool(self.baseline_version)
+
+
+class ConditionKind(models.TextChoices):
+    """Each kind has one writer and one rule for ending."""
+
+    CHECKS = "checks"
+    CERTIFICATE = "certificate"
+    CONNECTION = "connection"
+    PROCESS = "process"
+    DEPENDENCY = "dependency"
+    ROLLOUT = "rollout"
+    VERIFICATION = "verification"
+    SMOKE_TEST = "smoke_test"
+    TRIGGER = "trigger"
+    ALERT = "alert"
+    USER_REPORT = "user_report"
+
+
+class Condition(OrganisationRow):
+    """One fact about an environment, from `since` until `until`. It has no prose, and is worded when it is read.
+
+    `subject` is the path, process, trigger or other thing that it is about. `live_period` is the one in which it was
+    observed, which does not make that release its cause. `figures` are the latest numbers, codes and names.
+    """
+
+    environment = TenantForeignKey("deployments.Environment", related_name="conditions", on_delete=models.CASCADE)
+    kind = models.CharField(max_length=20)  # a ConditionKind
+    subject = models.TextField(blank=True)
+    live_period = TenantForeignKey("deployments.LivePeriod", null=True, related_name="+", on_delete=models.SET_NULL)
+    since = PastTimeField()
+    last_seen_at = PastTimeField()
+    until = PastTimeField(null=True)
+    figures = models.JSONField(default=dict)
+
+    class Meta:
+        constraints = [
+            models.CheckConstraint(condition=Q(kind__in=ConditionKind.values), name="condition_kind_is_known"),
+            models.UniqueConstraint(
+                fields=["organisation", "environment", "kind", "subject"],
+                condition=Q(until=None),
+                name="one_open_condition_per_subject",
+            ),
+        ]
+        indexes = [models.Index(fields=["environment", "until"], name="conditions_by_end")]
+
+    @property
+    def is_open(self) -> bool:
+        return self.until is None
 
 
 class Failure(OrganisationRow):

@@ -1,0 +1,7 @@
+"""The one record of what is wrong with an environment: facts with their times, and no prose.
+
+A kind's writer calls `record_conditions` in the transaction that stores the fact. Everything else only reads.
+"""
+
+from apps.health.conditions.store import Sighting, list_conditions, list_open_conditions, record_conditions
+from apps.health.conditions.wording import describe_condition

@@ -1,0 +1,50 @@
+"""The three kinds of statement that the portal makes about an environment. All are internal information."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from uuid import UUID
+
+from apps.rollbacks.diagnosis.recommendation import Advice
+
+
+@dataclass(frozen=True)
+class Observation:
+    """A measured fact, a change or a person's report. If it `is_ongoing`, `at` is when it began."""
+
+    at: datetime
+    text: str
+    is_ongoing: bool = False
+    condition_id: UUID | None = None
+
+
+@dataclass(frozen=True)
+class ActionTaken:
+    """What the portal or a person did. `figures` are those before and after, if both were measured."""
+
+    at: datetime
+    text: str
+    figures: str = ""
+    run_id: UUID | None = None
+
+
+@dataclass(frozen=True)
+class NextStep:
+    """The one recommendation, with the observation that justifies it."""
+
+    advice: Advice
+    title: str
+    evidence: Observation
+    run_id: UUID | None = None
+
+
+@dataclass(frozen=True)
+class StateReport:
+    """Everything that a page, message, API answer or command says about an environment's present state."""
+
+    observed: Sequence[Observation] = ()
+    changed: Sequence[Observation] = ()
+    done: Sequence[ActionTaken] = ()
+    next_step: NextStep | None = None
