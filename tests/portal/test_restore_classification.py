@@ -143,8 +143,8 @@ HARMLESS_MODELS_BY_REASON = {
     "They only refer to a token": "accounts.IdempotentResponse accounts.ScimDirectory",
     "Their key identifies or deduplicates something, and is no credential": """
         checklists.Checklist databases.SchemaBaseline databases.SchemaSource deployments.Release detection.Alert
-        detection.PageRequest health.Condition health.Failure notifications.ChannelFailure notifications.Notification
-        paging.Page rollbacks.Attempt rollbacks.KnownKeys rollbacks.RowCount
+        detection.PageRequest health.Failure notifications.ChannelFailure notifications.Notification paging.Page
+        rollbacks.Attempt rollbacks.KnownKeys rollbacks.RowCount
     """,
     "They are periods that grant nothing": "deployments.LivePeriod deployments.ReleaseWindow",
 }
