@@ -29,6 +29,7 @@ from apps.health.models import (
     VerificationSample,
 )
 from apps.health.periods import PeriodKind, get_current_period, get_current_periods
+from apps.health.run_outcome import RegressionChange
 from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, SeriesKey, filter_measured, group_by_series, to_samples
 from apps.health.samples.readings import is_stale
 from apps.health.samples.rounds import Median
@@ -102,6 +103,20 @@ def measure_regressions(
     for regression in regressions:
         series = group_by_series(samples[regression.environment.pk]).get(regression.key, [])
         yield regression.environment.pk, regression.measure(series, now)
+
+
+def compare_regressions(
+    observation: ReleaseObservation, environment: Environment, now: datetime
+) -> tuple[RegressionChange, ...]:
+    """Pair each of the observation's regressions with its current value, if the live release has one."""
+    series = group_by_series(_load_live_samples([environment], now)[environment.pk])
+    changes = []
+    for row in _iter_regressions({observation.pk: environment}):
+        current = row.measure(series.get(row.key, []), now)
+        if not current.stale:
+            is_latency = row.baseline_ms is not None
+            changes.append(RegressionChange(row.key.source, row.key.path, is_latency, row.value, current.value))
+    return tuple(changes)
 
 
 def have_symptoms_ended(observation: ReleaseObservation, environment: Environment, now: datetime) -> bool | None:

@@ -11,13 +11,16 @@ from dataclasses import dataclass
 from enum import StrEnum
 from http import HTTPStatus
 from http.client import responses
+from statistics import mean
 from typing import Any, Self
 
 from django.db.models import Q
 
 from apps.health.path_types import UNAVAILABLE_STATUSES, PathState
+from apps.health.signals import Unit, format_percent
 from apps.health.statistics import EARLY_ERROR_CRITERIA, ErrorCounts, Trend, compute_difference_p, find_error_trend
 from rollback_portal.stored_json import parse_stored
+from rollback_portal.text import join_names
 
 MIN_DOWN_PERCENT = 50
 
@@ -151,6 +154,22 @@ class PathOutcome:
 
 
 @dataclass(frozen=True)
+class RegressionChange:
+    """A latency in milliseconds, or a connection's error rate, that had failed the replaced release's verification."""
+
+    source: str
+    path: str
+    is_latency: bool
+    before: float
+    after: float
+
+    def describe(self) -> str:
+        name, unit = ("Latency", Unit.MILLISECONDS) if self.is_latency else ("Errors", Unit.PERCENT)
+        location = f"on {self.path}" if self.path else f"in the {self.source} connection"
+        return f"{name} {location}: {unit.format(self.before)} → {unit.format(self.after)}."
+
+
+@dataclass(frozen=True)
 class RunOutcome:
     """A worse outcome `has_ended` once its target is replaced, or is no longer worse without that (`is_repaired`).
 
@@ -165,6 +184,7 @@ class RunOutcome:
     is_repaired: bool = False
     has_regression: bool = False
     has_target_recovered: bool = False
+    regressions: tuple[RegressionChange, ...] = ()
 
     @classmethod
     def parse(cls, stored: Mapping[str, Any]) -> Self:
@@ -180,7 +200,23 @@ class RunOutcome:
             is_repaired=stored["is_repaired"],
             has_regression=stored.get("has_regression", False),
             has_target_recovered=stored.get("has_target_recovered", False),
+            regressions=tuple(parse_stored(RegressionChange, row) for row in stored.get("regressions", [])),
         )
+
+    @property
+    def figures(self) -> str:
+        """Each figure that was at fault, before and after the run, or "" if none was measured at both times."""
+        sentences = [row.describe() for row in self.regressions]
+        measured = [
+            row for row in self.paths if all(side.is_passing or side.is_failing for side in (row.before, row.after))
+        ]
+        if any(row.before.is_failing or row.after.is_failing for row in measured):
+            before = format_percent(mean(row.before.impact_percent for row in measured))
+            after = format_percent(mean(row.after.impact_percent for row in measured))
+            is_complete = len(measured) == sum(bool(row.path) for row in self.paths)
+            location = "" if is_complete else f" on {join_names(row.path or 'the public URL' for row in measured)}"
+            sentences.insert(0, f"Errors{location}: {before} → {after}.")
+        return " ".join(sentences)
 
     @property
     def has_remaining_fault(self) -> bool:

@@ -1,5 +1,6 @@
 """Says what is wrong with an environment, and what to do next. Start with `diagnosis.py`."""
 
+from apps.rollbacks.diagnosis.actions import describe_action
 from apps.rollbacks.diagnosis.codes import Action, Cause, ProblemKind, Reason
 from apps.rollbacks.diagnosis.diagnosis import Diagnosis, diagnose
 from apps.rollbacks.diagnosis.facts import Preloaded

@@ -20,7 +20,7 @@ from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation
 from apps.health.onset import may_be_unreported_deployment
 from apps.health.path_types import PathState
 from apps.health.periods import MAX_ROLLOUT_DURATION, MAX_START_UP_DURATION, get_serving_interval, get_serving_start
-from apps.health.regressions import have_symptoms_ended
+from apps.health.regressions import compare_regressions, have_symptoms_ended
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import MIN_WINDOW, find_last_change
 from apps.health.statistics import Trend
@@ -249,6 +249,8 @@ class Assessment:
         ).last()
         if before is None or not before.found_regression or not before.symptoms:
             return outcome
+        if not (self.is_over or period.ended_at):
+            outcome = replace(outcome, regressions=compare_regressions(before, run.environment, self.now))
         version = run.target.version
         after = conclusive.filter(live_period=period).first()
         if after and after.found_regression:
