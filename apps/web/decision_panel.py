@@ -95,22 +95,26 @@ NO_CHANGE = Facet("No change", "muted")
 
 @dataclass(frozen=True, kw_only=True)
 class Facets:
-    """What happens to each part of an environment. Use `NO_CHANGE` only where that is known."""
+    """What happens to each part of an environment. Use `NO_CHANGE` only where that is known.
 
-    code: Facet = UNKNOWN
-    variables: Facet = UNKNOWN
-    database: Facet = UNKNOWN
-    flags: Facet = UNKNOWN
+    A part that is None is left out, such as flags without a flag provider.
+    """
+
+    code: Facet | None = None
+    variables: Facet | None = None
+    database: Facet | None = UNKNOWN
+    flags: Facet | None = None
 
     @property
     def rows(self) -> tuple[tuple[str, str, Facet], ...]:
         """The label, icon and value of each facet."""
-        return (
+        rows = (
             ("Code", "code", self.code),
             ("Variables", "key-round", self.variables),
             ("Database", "database", self.database),
             ("Flags", "flag", self.flags),
         )
+        return tuple((label, icon, facet) for label, icon, facet in rows if facet)
 
 
 @dataclass(frozen=True)

@@ -137,7 +137,7 @@ def build_facets(member: Member, code_changes: CodeChanges | None = None) -> Fac
     """Return what a plan does to the code, the variables, the database and the flags."""
     plan = member.plan
     if plan is None:
-        return Facets()
+        return Facets(code=UNKNOWN, variables=UNKNOWN)
     effects = member.effects
     has_opaque_step = _has_opaque_step(plan, effects)
     untouched = UNKNOWN if has_opaque_step else NO_CHANGE
@@ -157,9 +157,10 @@ def build_unplanned_facets(member: Member, schema_verdict: SchemaVerdict) -> Fac
 def merge_facets(members: Sequence[Member]) -> Facets:
     """Return the facets of a coordinated rollback. One that differs keeps the tone of a warning."""
 
-    def merge(values: list[Facet]) -> Facet:
-        if len(set(values)) == 1:
-            return values[0]
+    def merge(candidates: list[Facet | None]) -> Facet | None:
+        values = [facet for facet in candidates if facet]
+        if len(set(values)) <= 1:
+            return next(iter(values), None)
         if UNKNOWN in values and set(values) <= {UNKNOWN, NO_CHANGE, SAME_IN_BOTH}:
             return UNKNOWN
         return Facet("Varies by environment", "warning" if any(row.tone == "warning" for row in values) else "normal")
