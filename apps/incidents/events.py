@@ -90,13 +90,6 @@ DUPLICATE_ADDED = register_event_kind(
 
 
 @dataclass(frozen=True)
-class TitleDetails(EventDetails):
-    """The details of `TITLE_CORRECTED`. `problem` is the kind of problem that a generated title describes."""
-
-    problem: str = ""
-
-
-@dataclass(frozen=True)
 class SeverityChangeDetails(EventDetails):
     """The details of `SEVERITY_CHANGED`."""
 

@@ -9,7 +9,6 @@ from functools import cached_property
 
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import DECLARED, NOTE_ADDED, NOTE_BACKDATED, NOTE_CORRECTED, TITLE_CORRECTED
-from apps.incidents.lifecycle import GENERATED_TITLE_DETAILS
 from apps.incidents.models import Incident
 from apps.postmortems.causes import list_cause_seqs
 from apps.status_pages.events import UPDATE_CORRECTED, UPDATE_POSTED
@@ -66,7 +65,8 @@ class IncidentHistory:
         # CORRECTION_KINDS maps each correctable kind of event to the kind that corrects it.
         originals = {event.subject_id: event for event in timeline if event.kind in CORRECTION_KINDS}
         corrections = self.events.filter(kind__in=CORRECTION_KINDS.values(), subject_id__in=originals)
-        for correction in corrections.exclude(details__contains=GENERATED_TITLE_DETAILS):  # about a later failure
+        # Earlier versions retitled an incident for a later failure, which does not correct its declaration.
+        for correction in corrections.exclude(details__contains={"title_source": "portal"}):
             original = originals[correction.subject_id]
             _replace_text(original, correction)
             if corrected_time := correction.details.get("happened_at"):

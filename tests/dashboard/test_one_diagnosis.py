@@ -163,7 +163,7 @@ def test_failure_is_reported_even_if_it_cannot_be_diagnosed(calm_scenario, monke
 
     respond()
 
-    assert read_report().next_step == "No rollback starts automatically."
+    assert read_report().next_step == "No rollback starts automatically. There is no pre-approval."
     assert logged
 
 

@@ -1,25 +1,19 @@
-"""Plans, titles and pages name the release that is failing now, although the incident began with another."""
+"""Plans and pages name the release that is failing now, although the incident began with another."""
 
 from datetime import timedelta
 
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models import Environment
 from apps.detection.alarms.detections import record_detection
-from apps.incidents import lifecycle
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
 from apps.paging import messages
 from apps.paging.lifecycle import PageCause, build_page
-from apps.postmortems.history import IncidentHistory
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import find_suggestion_finding
-from apps.timeline.audit_log import SYSTEM
-from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now
 from tests.detection.support.failed_verification import fail
-from tests.detection.support.outages import report_outage
 from tests.detection.support.response import respond
 from tests.health.support.evidence import deploy
 from tests.incidents.factories import create_production_environment
@@ -59,36 +53,10 @@ def test_later_release_is_rolled_back_automatically(calm_scenario, watch, pre_ap
     run = Rollback.objects.get()
     assert (run.incident, run.state, run.target) == (incident, "queued", calm_scenario.good)
     assert calm_scenario.bad.version in find_suggestion_finding(run.plan.findings)["text"]
-    assert run.incident.title.startswith(f"{calm_scenario.bad.version} failed verification")
 
 
-def test_generated_title_follows_the_failure_once_and_keeps_the_history(incident):
-    incident = fail_live_release(incident)
-    assert incident.title == "v2 failed verification in portal production"
-    assert OLD_TITLE not in incident.summary
-    assert lifecycle.retitle(incident, title="Errors", summary="", names_release=False).title == incident.title
-    history = IncidentHistory(incident)
-    assert OLD_TITLE in history.build_timeline(history.events.filter(kind="incident.declared"))[0].text
-
-
-def test_title_of_a_stalled_rollout_gives_way_to_an_outage_once_it_is_repaired(incident):
-    environment = incident.environment
-    Environment.objects.update(desired=DeploymentFactory(environment=environment, version="v3", hours_ago=0))
-    Environment.objects.update(live=environment.live, stuck_reason="Job migrate has exited with code 1.")
-    record_recoveries()
-    report_outage(environment)
-    incident.refresh_from_db()
-    assert incident.title == "The rollout of v3 to portal production stalled"
-
-    Environment.objects.update(desired=None, stuck_reason="", live_since=timezone.now() - timedelta(minutes=10))
-    assert respond(environment).problem == "outage"
-    incident.refresh_from_db()
-    assert incident.title == "Outage in portal production"
-
-
-def test_title_that_a_person_wrote_is_kept(incident):
-    lifecycle.correct(incident, by=SYSTEM, title="Checkout is broken")
-    assert fail_live_release(incident).title == "Checkout is broken"
+def test_later_failure_does_not_change_the_title(incident):
+    assert fail_live_release(incident).title == OLD_TITLE
 
 
 def test_repeated_page_says_what_is_wrong_now(incident):

@@ -89,7 +89,7 @@ def test_alerts_page_gives_a_next_step_only_with_the_problem_that_it_is_about(te
     report_outage(team.environment)
 
     next_step = messages.get_next_step(Page.objects.get(alert__isnull=False))
-    assert next_step.startswith(f"{team.environment} is unhealthy. ")
+    assert next_step.startswith(f"Outage in {team.environment}. ")
     assert OUTAGE_ADVICE in next_step
 
 

@@ -57,8 +57,8 @@ MAX_COMPANION_AGE = timedelta(minutes=2)  # an older page or approval request do
 VERDICTS = (ProblemKind.FAILED_VERIFICATION, ProblemKind.DEPENDENCY_REGRESSION)
 RELEASE_SUBJECTS: dict[str, str] = {
     ProblemKind.FAILED_VERIFICATION: "{}: {} failed verification",
-    ProblemKind.DEPENDENCY_REGRESSION: "{}: {} is unhealthy and a dependency is failing",
-    ProblemKind.STUCK_ROLLOUT: "{}: the rollout of {} is stuck",
+    ProblemKind.DEPENDENCY_REGRESSION: "{}: {} was unhealthy while a dependency was failing",
+    ProblemKind.STUCK_ROLLOUT: "{}: the rollout of {} stalled",
 }
 END_SUBJECTS: dict[str, str] = {
     Ending.RECOVERED: "{} has recovered",

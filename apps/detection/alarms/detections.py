@@ -104,7 +104,6 @@ def record_detection(
             severity=severity,
             began_at=began_at,
             externally_visible=externally_visible,
-            has_generated_title=True,
         )
     else:
         mark_affected_again(incident, environment, by=SYSTEM)
@@ -125,7 +124,6 @@ def declare_incident(
     severity: str,
     began_at: datetime | None,
     externally_visible: bool,
-    has_generated_title: bool = False,
 ) -> Incident:
     """Declare an incident for a signal, and link the recent user reports. The caller holds the environment's lock."""
     now = database_now()
@@ -143,7 +141,6 @@ def declare_incident(
         externally_visible=externally_visible,
         detected=True,
         started_at=started_at,
-        has_generated_title=has_generated_title,
     )
     earlier_reports = UserReport.objects.filter(
         environment=environment, incident=None, reported_at__gt=now - USER_REPORT_LOOKBACK

@@ -50,7 +50,7 @@ class VerificationFailure:
         deployment = self.deployment
         title = f"{deployment.version} failed verification in {deployment.environment}"
         if self.had_failing_dependency:
-            title = f"{deployment.version} is unhealthy in {deployment.environment} while a dependency is failing"
+            title = f"{deployment.version} was unhealthy in {deployment.environment} while a dependency was failing"
         elif deployment.is_configuration_change:
             title += " after a configuration change"
         return Truncator(title).chars(MAX_TITLE_LENGTH)

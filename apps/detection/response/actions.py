@@ -7,16 +7,7 @@ from enum import IntEnum
 from uuid import UUID
 
 from apps.detection.response.state import CaseKey, Problem
-from apps.rollbacks.diagnosis import Action, Cause, ProblemKind, Reason, Run
-
-RUN_REASONS = (
-    Reason.RUN_IN_PROGRESS,
-    Reason.RUN_STOPPED,
-    Reason.AWAITING_APPROVAL,
-    Reason.MEASURING_OUTCOME,
-    Reason.WORSE_OUTCOME,
-    Reason.ROLLBACK_DID_NOT_HELP,
-)
+from apps.rollbacks.diagnosis import Action, Cause, ProblemKind, Reason, Run, describe_reason, format_note
 
 
 class Need(IntEnum):
@@ -31,14 +22,13 @@ class Need(IntEnum):
 
 @dataclass(frozen=True)
 class Decision:
-    """The next action about a problem. `explanation` is internal, and says what the portal does and why."""
+    """What the portal does next about a problem."""
 
     action: Action
     reason: Reason
-    explanation: str
     need: Need = Need.NONE
     run: Run | None = None
-    blocker: str = ""  # the part of the explanation that says why nothing starts, if it has other parts
+    blocker: str = ""  # why nothing starts, if the reason's code does not say it all
     problem: Problem | None = None
     monitor_id: UUID | None = None
     raises_alarm: bool = False  # the monitor confirms the problem, and declares or joins an incident
@@ -56,16 +46,18 @@ class Decision:
         return CaseKey(self.monitor_id, self.problem.key) if self.monitor_id and self.problem else None
 
     @property
-    def action_note(self) -> str:
-        """The explanation, without what the diagnosis says about the same run."""
-        if self.reason not in RUN_REASONS:
-            return self.explanation
-        return self.run.wait_note if self.run else ""
+    def wait_reason(self) -> str:
+        """The blocker, or else why the run that the portal proposed did not start."""
+        return self.run.wait_reason if self.run else self.blocker
+
+    @property
+    def note(self) -> str:
+        return format_note(self.reason, self.wait_reason)
 
     @property
     def why_not_started(self) -> str:
         """Why no rollback starts automatically, or "" if one does."""
-        return "" if self.action is Action.START else self.blocker or self.explanation
+        return self.blocker or describe_reason(self.reason, self.run.reference if self.run else "")
 
     @property
     def is_signed_out(self) -> bool:

@@ -8,6 +8,7 @@ person from proposing.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
@@ -15,39 +16,13 @@ from apps.detection.response.actions import Decision, Need
 from apps.detection.response.state import CaseKey, EnvironmentState, Evidence, Monitor, Problem
 from apps.health.confirmation import Confirmation
 from apps.health.periods import PeriodKind
-from apps.rollbacks.diagnosis import (
-    Action,
-    Advice,
-    Cause,
-    ProblemKind,
-    Reason,
-    Recommendation,
-    Run,
-    RunPhase,
-    follow_open_run,
-    follow_runs,
-)
+from apps.rollbacks.diagnosis import Action, Cause, ProblemKind, Reason, Run, RunPhase
 from apps.rollbacks.outcomes import RunResult
 
 MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no longer starts a rollback
 VERDICT_WAIT = timedelta(minutes=2)  # how long an outage waits for a verdict, which would name its cause
-NOTHING = Decision(Action.NOTHING, Reason.NO_PROBLEM, "")
-EDGE_ADVICE = "This does not count against the release. The portal keeps checking."
-UNCONFIRMED_ADVICE = {
-    ProblemKind.UNREACHABLE: (
-        f"The portal cannot tell whether visitors can reach it. Open the site yourself. {EDGE_ADVICE}"
-    ),
-    ProblemKind.SIGNED_OUT: (
-        "Sign in yourself, then test the secret headers in the monitoring settings. "
-        "No release is verified until they work."
-    ),
-}
-OUTCOME_DECISIONS = {
-    Advice.UNDO: (Action.OFFER_UNDO, Reason.WORSE_OUTCOME),
-    Advice.REVIEW_WORSE_OUTCOME: (Action.TELL, Reason.WORSE_OUTCOME),
-    Advice.AWAIT_OUTCOME: (Action.WAIT, Reason.MEASURING_OUTCOME),
-    Advice.REVIEW_OUTCOME: (Action.TELL, Reason.ROLLBACK_DID_NOT_HELP),
-}
+NOTHING = Decision(Action.NOTHING, Reason.NO_PROBLEM)
+UNCONFIRMED_PROBLEMS = (ProblemKind.UNREACHABLE, ProblemKind.SIGNED_OUT)
 
 
 def decide(state: EnvironmentState) -> Decision:
@@ -79,7 +54,7 @@ def _attribute_restored_fault(state: EnvironmentState, decision: Decision) -> De
     run, problem = state.find_result(RunResult.MEASURING, RunResult.STILL_FAILING), decision.problem
     if not (run and run.is_undo and state.has_failed_verification and problem):
         return decision
-    if problem.cause is not Cause.UNKNOWN or problem.kind in UNCONFIRMED_ADVICE:
+    if problem.cause is not Cause.UNKNOWN or problem.kind in UNCONFIRMED_PROBLEMS:
         return decision
     cause = Cause.CONFIGURATION if state.is_configuration_change else Cause.RELEASE
     return replace(decision, problem=replace(problem, cause=cause))
@@ -99,26 +74,22 @@ def _get_rank(decision: Decision) -> tuple[bool, bool, bool, bool, int, bool]:
 
 def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decision:
     if problem.is_expected:
-        return Decision(Action.WAIT, Reason.MAINTENANCE, "Maintenance is scheduled, so no one is notified.")
+        return Decision(Action.WAIT, Reason.MAINTENANCE)
     if problem.kind is ProblemKind.INVALID_CERTIFICATE:
-        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, EDGE_ADVICE, Need.INVESTIGATE)
-    if advice := UNCONFIRMED_ADVICE.get(problem.kind):
-        return Decision(Action.TELL, Reason.UNCONFIRMED, advice, Need.CHECK if state.is_production else Need.NONE)
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, Need.INVESTIGATE)
+    if problem.kind in UNCONFIRMED_PROBLEMS:
+        return Decision(Action.TELL, Reason.UNCONFIRMED, Need.CHECK if state.is_production else Need.NONE)
     if problem.kind is ProblemKind.OUTAGE:
         decision = _decide_for_outage(state, problem)
         return decision if state.is_production and state.notifies_outages else replace(decision, need=Need.NONE)
     if problem.kind is ProblemKind.STUCK_ROLLOUT and not problem.is_known:
-        if advice_on_run := follow_open_run(state.runs):
-            return _defer_to_open_run(state, advice_on_run)
-        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, "", Need.DECIDE)
+        return _defer_to_open_run(state, state.runs) or _ask_to_decide(Reason.NEEDS_DIAGNOSIS)
     if deferred := defer_to_runs(state, problem.cause):
         return deferred
     if problem.kind is ProblemKind.DEPENDENCY_REGRESSION:
         if state.is_being_verified and not state.failing_dependency:
-            progress = f"No dependency is known to be failing now, and {state.live_version} is still being verified."
-            return Decision(Action.WAIT, Reason.VERIFYING, progress, Need.KNOW)
-        explanation = "The portal verifies the release again when the dependency recovers."
-        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, explanation, Need.INVESTIGATE)
+            return Decision(Action.WAIT, Reason.VERIFYING, Need.KNOW)
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, Need.INVESTIGATE)
     return _defer_to_people(state, problem) or _ask_to_decide(Reason.NOT_PRE_APPROVED)
 
 
@@ -127,11 +98,10 @@ def _decide_for_outage(state: EnvironmentState, outage: Problem) -> Decision:
         # The run may be about something else, and must not hide an outage that no one knows of.
         return replace(decision, need=max(decision.need, Need.KNOW))
     if outage.cause is Cause.DEPENDENCY or not state.is_being_verified:
-        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, "", Need.INVESTIGATE)
-    progress = f"{state.live_version} is still being verified."
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, Need.INVESTIGATE)
     if state.now - outage.since < VERDICT_WAIT:
-        return Decision(Action.WAIT, Reason.VERIFYING, progress)
-    return Decision(Action.TELL, Reason.VERIFYING, progress, Need.DECIDE)
+        return Decision(Action.WAIT, Reason.VERIFYING)
+    return _ask_to_decide(Reason.VERIFYING)
 
 
 def _decide_for_smoke_test(state: EnvironmentState, failure: Problem) -> Decision:
@@ -139,9 +109,8 @@ def _decide_for_smoke_test(state: EnvironmentState, failure: Problem) -> Decisio
     if decision := defer_to_runs(state, failure.cause) or _defer_to_people(state, failure):
         return decision
     if state.is_being_verified and state.has_failing_checks and state.now - failure.since < VERDICT_WAIT:
-        return Decision(Action.WAIT, Reason.VERIFYING, "Synthetic checks fail too, and their verdict is pending.")
-    explanation = "A smoke test starts no rollback, because the portal cannot confirm it."
-    return Decision(Action.TELL, Reason.SMOKE_TEST, explanation, Need.DECIDE)
+        return Decision(Action.WAIT, Reason.VERIFYING)
+    return _ask_to_decide(Reason.SMOKE_TEST)
 
 
 def _decide_for_monitor(state: EnvironmentState, problem: Problem, monitor: Monitor) -> Decision:
@@ -188,41 +157,41 @@ def _apply_monitor_rules(state: EnvironmentState, problem: Problem, monitor: Mon
 
 def defer_to_runs(state: EnvironmentState, cause: Cause) -> Decision | None:
     """Return the decision if a run or its outcome rules out a proposal. A run announces its own outcome."""
-    failed_version = state.live_version if state.has_failed_verification else ""
-    advice = follow_runs(state.runs, failed_version=failed_version, is_dependency_failing=cause is Cause.DEPENDENCY)
-    if advice is None:
-        return None
-    if advice.is_about_outcome:
-        return Decision(*OUTCOME_DECISIONS[advice.advice], advice.explanation, run=_get_run(state, advice))
-    decision = _defer_to_open_run(state, advice)
-    has_outcome = state.find_result(RunResult.WORSE, RunResult.MEASURING, RunResult.STILL_FAILING)
-    return replace(decision, need=Need.NONE) if has_outcome else decision
+    if worse := state.find_result(RunResult.WORSE):
+        # The rollback itself may have stopped at a failing check, and only an undo or a later run takes over from it.
+        later_runs = [run for run in state.runs if run.id != worse.id and (run.is_undo or run.approved_at)]
+        if decision := _defer_to_open_run(state, later_runs):
+            return replace(decision, need=Need.NONE)
+        return Decision(Action.TELL if worse.undo_refusal else Action.OFFER_UNDO, Reason.WORSE_OUTCOME, run=worse)
+    if decision := _defer_to_open_run(state, state.runs):
+        has_outcome = state.find_result(RunResult.MEASURING, RunResult.STILL_FAILING)
+        return replace(decision, need=Need.NONE) if has_outcome else decision
+    if run := state.find_result(RunResult.MEASURING):
+        return Decision(Action.WAIT, Reason.MEASURING_OUTCOME, run=run)
+    if cause is not Cause.DEPENDENCY and (run := state.find_result(RunResult.STILL_FAILING)):
+        return Decision(Action.TELL, Reason.ROLLBACK_DID_NOT_HELP, run=run)
+    return None
 
 
-def _defer_to_open_run(state: EnvironmentState, advice: Recommendation) -> Decision:
-    run = _get_run(state, advice)
-    explanation = f"{advice.explanation} {run.wait_note}".strip()
-    if run.phase is RunPhase.STOPPED:
+def _defer_to_open_run(state: EnvironmentState, runs: Sequence[Run]) -> Decision | None:
+    newest_by_phase = {run.phase: run for run in reversed(runs)}
+    if run := newest_by_phase.get(RunPhase.STOPPED):
         # A run announces its own stop, but not a release that fails while it is still stopped.
         is_older = bool(state.live_since and run.proposed_at < state.live_since)
-        return Decision(Action.TELL, Reason.RUN_STOPPED, explanation, Need.DECIDE if is_older else Need.KNOW, run)
-    if run.phase is RunPhase.RUNNING:
-        return Decision(Action.WAIT, Reason.RUN_IN_PROGRESS, explanation, Need.KNOW, run)
-    # A person's proposal asks for its own approval.
-    need = Need.DECIDE if run.is_automatic else Need.KNOW
-    return Decision(Action.TELL, Reason.AWAITING_APPROVAL, explanation, need, run)
-
-
-def _get_run(state: EnvironmentState, advice: Recommendation) -> Run:
-    return next(run for run in state.runs if run.id == advice.run_id)
+        return Decision(Action.TELL, Reason.RUN_STOPPED, Need.DECIDE if is_older else Need.KNOW, run)
+    if run := newest_by_phase.get(RunPhase.RUNNING):
+        return Decision(Action.WAIT, Reason.RUN_IN_PROGRESS, Need.KNOW, run)
+    if run := newest_by_phase.get(RunPhase.PROPOSED):
+        # A person's proposal asks for its own approval.
+        return Decision(Action.TELL, Reason.AWAITING_APPROVAL, Need.DECIDE if run.is_automatic else Need.KNOW, run)
+    return None
 
 
 def _defer_to_people(state: EnvironmentState, problem: Problem) -> Decision | None:
     """Never override a decision: a rollback of this problem was rejected or cancelled, has expired, or has run."""
     for run in state.runs:
         if run.phase is RunPhase.DONE and run.replaces_live and run.proposed_at >= problem.since:
-            explanation = f"{run.reference} has ended, and the portal proposes no other rollback."
-            return Decision(Action.TELL, Reason.ALREADY_PROPOSED, explanation, run=run)
+            return Decision(Action.TELL, Reason.ALREADY_PROPOSED, run=run)
     return None
 
 
@@ -230,19 +199,17 @@ def _check_earlier_proposal(state: EnvironmentState, problem: Problem, monitor: 
     """A release gets one proposal, so that a rollback whose metrics lag never leads to a second."""
     if not monitor.has_proposed:
         return None
-    explanation = f"The portal has proposed a rollback of {state.live_version} before, and does so only once."
-    return _defer_to_people(state, problem) or _ask_to_decide(Reason.ALREADY_PROPOSED, explanation)
+    return _defer_to_people(state, problem) or _ask_to_decide(Reason.ALREADY_PROPOSED)
 
 
 def _check_timing(state: EnvironmentState, breach: Problem) -> Decision | None:
     """Return the decision if a trigger's readings cannot be held against the live release."""
     if not state.live_version:
-        return Decision(Action.TELL, Reason.UNKNOWN_RELEASE, "The live release is unknown.", Need.INVESTIGATE)
+        return Decision(Action.TELL, Reason.UNKNOWN_RELEASE, Need.INVESTIGATE)
     if state.period.kind is PeriodKind.DEPLOYING and not state.period.is_stalled:
-        return Decision(Action.WAIT, Reason.DEPLOYING, f"{state.live_version} is still being deployed.")
+        return Decision(Action.WAIT, Reason.DEPLOYING)
     if state.live_since and breach.since < state.live_since:
-        explanation = f"The problem started before {state.live_version} went live, so a rollback would not help."
-        return Decision(Action.WAIT, Reason.PREDATES_RELEASE, explanation)
+        return Decision(Action.WAIT, Reason.PREDATES_RELEASE)
     return None
 
 
@@ -258,61 +225,50 @@ def _check_coverage(state: EnvironmentState, failure: Problem, monitor: Monitor)
     if state.now - failure.since > MAX_FAILURE_AGE:
         return _ask_to_decide(Reason.NOT_COVERED, "The failure is more than an hour old.")
     if state.is_being_replaced:
-        explanation = f"Another release is replacing {state.live_version}, so the portal does not roll it back."
-        return Decision(Action.WAIT, Reason.DEPLOYING, explanation, Need.KNOW)
+        return Decision(Action.WAIT, Reason.DEPLOYING, Need.KNOW)
     return None
 
 
 def _require_confirmation(problem: Problem, evidence: Evidence) -> Decision | None:
     if evidence.confirmation is Confirmation.NOT_REPRODUCED:
-        explanation = "Fresh requests do not show the failure, so nothing was changed. The portal keeps checking."
         # A failed verdict stands until the release is verified again, whereas a trigger simply stops being met.
         need = Need.NONE if problem.kind is ProblemKind.MET_TRIGGER else Need.CHECK
-        return Decision(Action.WAIT, Reason.NOT_REPRODUCED, explanation, need)
+        return Decision(Action.WAIT, Reason.NOT_REPRODUCED, need)
     if evidence.confirmation is Confirmation.UNKNOWN:
-        cause = evidence.doubt or "Its own network or load may be the cause."
-        explanation = f"The portal could not confirm the failure, and keeps checking. {cause} Nothing was changed."
-        return Decision(Action.TELL, Reason.UNCONFIRMED, explanation, Need.CHECK)
+        return Decision(Action.TELL, Reason.UNCONFIRMED, Need.CHECK, blocker=evidence.doubt)
     return None
 
 
 def _choose_rollback(state: EnvironmentState, problem: Problem, monitor: Monitor, evidence: Evidence) -> Decision:
     if evidence.obstacle:
-        explanation = "The portal proposes no rollback."
-        return Decision(
-            Action.TELL, Reason.NO_PLAN, f"{explanation} {evidence.obstacle}", Need.DECIDE, blocker=evidence.obstacle
-        )
+        return _ask_to_decide(Reason.NO_PLAN, evidence.obstacle)
     if evidence.is_incomplete:
-        return Decision(Action.WAIT, Reason.GATHERING_EVIDENCE, "The portal is still checking the cause.")
+        return Decision(Action.WAIT, Reason.GATHERING_EVIDENCE)
     if objection := _find_objection(state, problem, monitor, evidence):
         reason, blocker = objection
-        explanation = f"The portal proposes a rollback, which waits for a person. {blocker}"
-        return Decision(Action.PROPOSE, reason, explanation, blocker=blocker)
-    return Decision(Action.START, Reason.PRE_APPROVED, "The pre-approved rollback starts automatically.")
+        return Decision(Action.PROPOSE, reason, blocker=blocker)
+    return Decision(Action.START, Reason.PRE_APPROVED)
 
 
 def _find_objection(
     state: EnvironmentState, problem: Problem, monitor: Monitor, evidence: Evidence
 ) -> tuple[Reason, str] | None:
-    """Return why the rollback may not start without a person."""
+    """Return why the rollback may not start without a person, with any details that the code does not give."""
     authority = monitor.authority
     if authority is None:
-        return Reason.NOT_PRE_APPROVED, monitor.no_authority_reason or "There is no pre-approval."
+        return Reason.NOT_PRE_APPROVED, monitor.no_authority_reason
     if monitor.breach and monitor.breach.problem == problem and not monitor.breach.may_start:
-        return Reason.PROPOSE_ONLY, "The trigger is set to propose only."
+        return Reason.PROPOSE_ONLY, ""
     if authority.suspension:
         return Reason.SUSPENDED, authority.suspension
     if doubt := evidence.doubt or problem.doubt:
         return Reason.DOUBT, doubt
     if (change := authority.unproven_change) and change.start <= problem.since <= change.end:
         return Reason.DOUBT, f"What is measured has changed, and {state.live_version} has not been seen to pass since."
-    if state.has_rolled_back_for_open_incident:
-        # It names no incident, because its readers may not be allowed to see that one.
-        return Reason.ALREADY_ROLLED_BACK, "A rollback has already run for an incident that is still open here."
-    if state.has_started_automatically:
-        return Reason.ALREADY_ROLLED_BACK, "This release has already been rolled back automatically."
+    if state.has_rolled_back_for_open_incident or state.has_started_automatically:
+        return Reason.ALREADY_ROLLED_BACK, ""
     if state.is_frozen:
-        return Reason.FROZEN, "Rollbacks are frozen in this environment."
+        return Reason.FROZEN, ""
     if authority.next_start_at and state.now < authority.next_start_at:
         allowed_at = f"{authority.next_start_at:%-d %B, %H:%M} UTC"
         return Reason.TOO_SOON, f"An automatic rollback started recently, so the next is allowed after {allowed_at}."
@@ -322,5 +278,4 @@ def _find_objection(
 
 
 def _ask_to_decide(reason: Reason, blocker: str = "") -> Decision:
-    explanation = f"No rollback starts automatically. {blocker}".strip()
-    return Decision(Action.TELL, reason, explanation, Need.DECIDE, blocker=blocker)
+    return Decision(Action.TELL, reason, Need.DECIDE, blocker=blocker)

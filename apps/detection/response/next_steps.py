@@ -25,10 +25,10 @@ def add_next_step(environment: Environment, decision: Decision, now: datetime) -
         cause=problem.cause if problem else "",
         action=decision.action,
         reason=decision.reason,
-        explanation=decision.explanation,
+        explanation=decision.note,
         run_id=decision.run_id,
         decided_at=now,
-        action_note=decision.action_note,
+        action_note=decision.note,
     )
     if problem is None:
         return stored

@@ -31,6 +31,9 @@ ENDING_TEXTS = {
     Ending.SUPERSEDED: "Another failure has begun since.",
     Ending.UNKNOWN: "The portal no longer tracks it, and has not measured a recovery.",
 }
+SIGNED_OUT_REMEDY = (
+    "Sign in yourself, then test the secret headers in the monitoring settings. No release is verified until they work."
+)
 MEASURED_ENDINGS = (Ending.RECOVERED, Ending.VERIFIED, Ending.ROLLED_BACK)
 
 
@@ -101,7 +104,7 @@ def report_signed_out(environment: Environment, decisions: Sequence[Decision], n
     problem = decision.problem
     reports = get_events_about(environment).filter(kind=events.CHECKS_SIGNED_OUT.name)
     if not reports.alias(time=corrected_time()).filter(time__gte=problem.since).exists():
-        report = events.SignedOutReport(problem.key, problem.title, problem.details, decision.explanation)
+        report = events.SignedOutReport(problem.key, problem.title, problem.details, SIGNED_OUT_REMEDY)
         record_event(events.CHECKS_SIGNED_OUT, environment, asdict(report), by=SYSTEM, occurred_at=now)
 
 

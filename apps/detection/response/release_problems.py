@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
+from django.utils.text import capfirst
 
 from apps.core.clock import is_recent
 from apps.core.compiled_queries import compiled_query
@@ -56,13 +57,8 @@ def find_verdict_problem(environment: Environment, state: EnvironmentState, seve
         return None
     deployment = failure.deployment
     note = f"Changed variables: {format_variables(deployment.changed_variables)}." if deployment.env_changes else ""
-    title, incident_title, figures = failure.title, "", failure.summary
     if failure.had_failing_dependency:
         kind, cause, doubt = ProblemKind.DEPENDENCY_REGRESSION, Cause.DEPENDENCY, ""
-        incident_title = f"{deployment.version} was unhealthy in {environment} while a dependency was failing"
-        if not state.failing_dependency:
-            title = incident_title
-            figures = f"At {failure.failed_at:%H:%M} UTC, verification reported: {figures}"
     else:
         kind, doubt = ProblemKind.FAILED_VERIFICATION, describe_doubt(environment, deployment, failure.failed_at)
         cause = Cause.UNKNOWN if doubt else _get_cause(deployment)
@@ -70,9 +66,8 @@ def find_verdict_problem(environment: Environment, state: EnvironmentState, seve
         kind,
         key=f"{NOTICE_PREFIX}{failure.event_id}",
         since=failure.failed_at,
-        title=title,
-        incident_title=incident_title,
-        figures=figures,
+        title=failure.title,
+        figures=failure.summary,
         internal_note=note,
         cause=cause,
         release_id=deployment.pk,
@@ -150,8 +145,7 @@ def find_stuck_rollout(environment: Environment, now: datetime) -> Problem | Non
         ProblemKind.STUCK_ROLLOUT,
         key=f"rollout-stuck:{deployment.pk}:{deployment.verification_attempt}",
         since=environment.waiting_since or now,
-        title=f"The rollout of {deployment.version} to {environment} is stuck",
-        incident_title=f"The rollout of {deployment.version} to {environment} stalled",
+        title=f"The rollout of {deployment.version} to {environment} stalled",
         figures=environment.stuck_reason,
         cause=_get_cause(deployment),
         release_id=deployment.pk,
@@ -187,7 +181,7 @@ def _describe_breach(watch: Watch, trigger: Trigger, reading: TriggerState, stat
         ProblemKind.MET_TRIGGER,
         key=f"trigger-met:{watch.pk}:{since.timestamp():.0f}",
         since=since,
-        title=trigger.text or reading.text,
+        title=trigger.text or capfirst(describe_trigger(trigger)),
         figures=f"{trigger.text or describe_trigger(trigger)}. {reading.text}{duration_note}",
         cause=Cause.DEPENDENCY if state.failing_dependency else Cause.UNKNOWN,
         release_id=watch.environment.live_id,

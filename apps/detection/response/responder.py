@@ -14,10 +14,9 @@ from apps.detection.response.actions import Decision
 from apps.detection.response.cases import Case, open_case
 from apps.detection.response.decision import NOTHING, list_decisions, list_withdrawals
 from apps.detection.response.loading import load_snapshot
-from apps.detection.response.reporting import RELEASE_PROBLEMS, list_current_problems
+from apps.detection.response.reporting import RELEASE_PROBLEMS
 from apps.detection.response.state import CaseKey, EnvironmentState, Evidence
 from apps.detection.response.target_trial import find_target_failure
-from apps.detection.response.titles import retitle_incident, retitle_incidents
 from apps.incidents.impact import record_environment_changes, record_new_outage
 from apps.incidents.models import Incident
 from apps.releases.dependencies import check_databases
@@ -61,8 +60,6 @@ class Responder:
             except Exception:  # the caller still tells people about the failure
                 self.evidence[case.key] = replace(self.evidence[case.key], obstacle=INTERNAL_ERROR)
                 raise
-        if problems := list_current_problems(list_decisions(self.state)):
-            retitle_incidents(self.snapshot.environment, problems)
 
     def _find_new_case(self) -> Decision | None:
         decisions = list_decisions(self.state)
@@ -77,8 +74,6 @@ class Responder:
             return
         case = open_case(self.snapshot, decision)
         incident = case.raise_alarm()
-        if incident.environment_id == case.watch.environment_id:  # before the plan and its messages quote the title
-            incident = retitle_incident(incident, case.problem)
         self.evidence[case.key] = Evidence(incident_id=incident.pk)
         if decision.creates_run and (plan := self._plan(case, incident)):
             self._create_run(case, plan)

@@ -26,14 +26,16 @@ class Impact(IntEnum):
 
 @dataclass(frozen=True)
 class Problem:
-    """One thing that is wrong. `key` is the same for as long as it lasts."""
+    """One thing that is wrong. `key` is the same for as long as it lasts.
+
+    Incidents, pages and audit events store `title`, so it must stay true after the problem has ended.
+    """
 
     kind: ProblemKind
     key: str
     since: datetime
     title: str
     figures: str = ""
-    incident_title: str = ""  # replaces a title in the present tense, because an incident outlasts its problem
     cause: Cause = Cause.UNKNOWN
     release_id: UUID | None = None  # the deployment under suspicion
     doubt: str = ""  # why that deployment may not be the cause

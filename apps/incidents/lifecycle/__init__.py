@@ -23,4 +23,3 @@ from apps.incidents.lifecycle.operations import (
     take_command,
 )
 from apps.incidents.lifecycle.terms import get_severity_choices, is_urgent, parse_severity
-from apps.incidents.lifecycle.titles import GENERATED_TITLE_DETAILS, retitle

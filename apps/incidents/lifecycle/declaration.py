@@ -31,7 +31,6 @@ from apps.incidents.lifecycle.fields import (
     validate_period,
 )
 from apps.incidents.lifecycle.operations import record_end_time
-from apps.incidents.lifecycle.titles import GENERATED_TITLE_DETAILS
 from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare
 from apps.incidents.states import IncidentState
@@ -60,7 +59,6 @@ def declare(
     component_impacts: Mapping[UUID, str] | None = None,
     clients: Sequence[Client] = (),
     incident_id: UUID | None = None,
-    has_generated_title: bool = False,
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
@@ -69,7 +67,6 @@ def declare(
     - `detected` means that monitoring declared it.
     - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
     - `incident_id` is the ID by which a rollback plan already refers to the incident.
-    - `has_generated_title` means that the portal wrote the title and summary, and may replace them for a later failure.
 
     Raises `ForbiddenError` or `InvalidInputError`.
     """
@@ -100,7 +97,7 @@ def declare(
         commander_id=by.pk,
         detected=detected,
     )
-    _record_declaration(incident, by=by, has_generated_title=has_generated_title)
+    _record_declaration(incident, by=by)
     if environments:
         set_impacts(incident, environments, by=by)
         # These environments count as affected since `started_at`, so discard the record of their being added just now.
@@ -129,11 +126,10 @@ def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> In
     return declare(organisation, by=by, **fields)
 
 
-def _record_declaration(incident: Incident, *, by: Actor, has_generated_title: bool) -> None:
+def _record_declaration(incident: Incident, *, by: Actor) -> None:
     """Start the timeline, with any rollbacks that were made outside the portal."""
     details = {"severity": incident.severity, "title": incident.title}
-    origin = GENERATED_TITLE_DETAILS if has_generated_title else {}
-    record_event(events.DECLARED, incident, details | origin, by=by, incident=incident)
+    record_event(events.DECLARED, incident, details, by=by, incident=incident)
     link_local_rollbacks(incident, [incident.environment])
 
 

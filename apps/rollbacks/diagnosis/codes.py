@@ -36,7 +36,7 @@ class Action(StrEnum):
 
 
 class Reason(StrEnum):
-    """Why the action was chosen. Code reads this, and people read `Decision.explanation`."""
+    """Why the action was chosen. `reasons.py` words it."""
 
     NO_PROBLEM = "no_problem"
     PRE_APPROVED = "pre_approved"

@@ -73,7 +73,7 @@ def test_regression_during_an_outage_is_notified_once(team, store):
     assert list_states().count("inconclusive") == 2
     queue_messages(team.environment, team.now)
     assert len(set(Notification.objects.values_list("deduplication_key", flat=True))) == 1
-    assert "a dependency is failing" in Notification.objects.first().subject
+    assert "a dependency was failing" in Notification.objects.first().subject
 
 
 def test_regression_during_an_outage_is_no_evidence_of_health(team, store):
