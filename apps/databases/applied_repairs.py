@@ -84,7 +84,23 @@ def track_repairs(
             continue  # a down migration
         elif reset := _build_reset(_extend_reset(repair, existing), target_ids, baseline_ids):
             tracked.append(reset)
-    return [applied.as_json() for applied in tracked]
+    return [applied.as_json() for applied in tracked if not _is_restored(present, applied, changed_keys)]
+
+
+def _is_restored(present: CatalogueSnapshot, applied: AppliedRepair, changed_keys: Set[str]) -> bool:
+    """Return whether the database has a target's own schema and history again, which leaves nothing to undo.
+
+    A restore can leave newer objects behind. Unlike a repair, it also brings back objects that had no repair.
+    """
+    if isinstance(applied.repair, HistoryRepair):  # after a data migration, the reset alone gives the target's schema
+        return False
+    return any(
+        target is not None
+        and target.histories == present.histories
+        and (target.objects.keys() == present.objects.keys() or not changed_keys.isdisjoint(target.objects))
+        and all(present.objects.get(key) == stored for key, stored in target.objects.items())
+        for target in map(load_snapshot, applied.target_snapshot_ids)
+    )
 
 
 def _list_offers(snapshot_id: UUID, baseline_ids: Set[UUID]) -> dict[ColumnRepair | HistoryRepair, frozenset[UUID]]:

@@ -25,9 +25,7 @@ DID_NOT_HELP = register_event_kind(
     "rollback.found_ineffective",
     "{reference} did not help. {reason} The releases that it replaced no longer count as rolled back.",
 )
-EFFECT_UNKNOWN = register_event_kind(
-    "rollback.left_unassessed", "It is unknown whether {reference} helped, so no release was unblocked. {reason}"
-)
+EFFECT_UNKNOWN = register_event_kind("rollback.left_unassessed", "No verdict on {reference}. {reason}")
 PARTLY_HELPED = register_event_kind("rollback.partly_helped", "{reference} helped only in part. {reason}")
 MADE_WORSE = register_event_kind("rollback.outcome_worsened", "{reference} made things worse. {reason}")
 WORSE_OUTCOME_ENDED = register_event_kind(

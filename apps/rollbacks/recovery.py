@@ -43,7 +43,7 @@ def _update_incident(
     if runs_in_progress.exists() or groups_in_progress.exists():
         return
     if state in APPLIED_STATES and ended_run and ended_run.purpose.restores_known_fault:
-        incidents.halt_recovery(incident, reason="The switch was undone. The fault still needs a fix.", by=by)
+        incidents.halt_recovery(incident, reason="The switch was undone.", by=by)
     elif state in APPLIED_STATES:  # the rollback took effect
         incidents.start_monitoring(incident, by=by)
     else:

@@ -111,3 +111,17 @@ def test_readiness_reports_a_migration_table_until_it_is_readable(shop, postgres
     assert (problem.state, "SELECT" in problem.message) == ("unknown", True)
     postgres.migrate("GRANT SELECT ON _prisma_migrations TO CURRENT_USER")
     assert check_schema().state == "ready"
+
+
+@pytest.mark.parametrize("cleanup", ["DROP TABLE newer", "SELECT"], ids=["exact", "newer table left"])
+@pytest.mark.parametrize("was_repaired", [False, True])
+def test_restore_of_the_targets_schema_leaves_nothing_to_undo(shop, postgres, undos_after, cleanup, was_repaired):
+    postgres.migrate("CREATE TABLE keys (name text); CREATE TABLE sessions (id text)")
+    target = shop.release("v1")
+    postgres.migrate("ALTER TABLE keys ALTER name SET NOT NULL; DROP TABLE sessions; CREATE TABLE newer (id text)")
+    shop.release("v2")
+    shop.assess(target)
+    relax = "ALTER TABLE keys ALTER name DROP NOT NULL"
+    if was_repaired:
+        assert len(undos_after(relax)) == 1
+    assert undos_after(f"{relax}; CREATE TABLE sessions (id text); {cleanup}") == []

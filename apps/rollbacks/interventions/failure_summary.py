@@ -356,9 +356,7 @@ def _describe_cause(cause: Cause, attempts: Sequence[Attempt]) -> str:
         text = causes.describe(shortened, repeat_count)  # such as "Vercel returned 500 on 5 attempts."
         text_states_total = repeat_count == len(attempts)
 
-    if len(attempts) == 1:
-        return f"{text} One attempt was made."
-    if text_states_total:
+    if len(attempts) == 1 or text_states_total:
         return text
     return f"{text} {len(attempts)} attempts were made in total."
 

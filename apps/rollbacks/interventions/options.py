@@ -17,16 +17,13 @@ from apps.core.exceptions import ALLOWED
 from apps.providers import registry
 from apps.rollbacks import permissions
 from apps.rollbacks.engine.late_results import is_late_success
-from apps.rollbacks.engine.reconciler import has_failure_exit_code
 from apps.rollbacks.interventions.new_credentials import is_only_blocker, needs_break_glass
 from apps.rollbacks.interventions.requests import evaluate_policy, preview_request, retry_may_duplicate
 from apps.rollbacks.interventions.results import get_dependency_reason, is_approval_denied, list_undoable_positions
 from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
-from apps.rollbacks.lease.snapshot import is_unstarted
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.outcomes.step_outcomes import OutcomeSummary, format_ranges, summarise_outcomes
-from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import CredentialReplacement, find_replacement
 from apps.rollbacks.planning.title import get_run_noun
@@ -38,7 +35,6 @@ from apps.rollbacks.progress.pending_cleanup import (
 )
 from apps.rollbacks.states import (
     FINAL_STATES,
-    NO_EFFECT_STATES,
     STEP_IN_PROGRESS_STATES,
     STUCK_STEP_STATES,
     RollbackState,
@@ -46,7 +42,6 @@ from apps.rollbacks.states import (
     StepState,
 )
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
-from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.text import join_names, pluralise
 
 OPTION_LABELS = {
@@ -174,8 +169,7 @@ def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: 
         StepOption(
             name="adoption",
             title=f"Mark step {step.position} as done",
-            text="The run continues with the next step. The audit log records this step as unverified, along with "
-            "its current state.",
+            text="The run continues, and the step is recorded as unverified.",
             request_kind=ADOPT_KIND,
             unavailable_reason=denial_reason,
             evidence=True,
@@ -198,7 +192,7 @@ def _add_approvers(option: StepOption, rollback: Rollback, step: Step, person: P
 def _build_retry_option(rollback: Rollback, step: Step, provider_name: str, denial_reason: str) -> StepOption:
     """Build the retry option. It needs a second approver if the change could be applied twice."""
     may_duplicate = retry_may_duplicate(rollback, step)
-    text = describe_retry(rollback, step, provider_name, may_duplicate=may_duplicate)
+    text = describe_retry(step, provider_name, may_duplicate=may_duplicate)
     if may_duplicate:
         return StepOption(
             name="retry",
@@ -220,46 +214,18 @@ def _build_retry_option(rollback: Rollback, step: Step, provider_name: str, deni
     )
 
 
-def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_duplicate: bool) -> str:
-    """Explain what a retry sends and whether it is safe, based on the step's progress and idempotency class."""
+def describe_retry(step: Step, provider_name: str, *, may_duplicate: bool) -> str:
+    """Say what a retry sends."""
     if step.kind == StepKind.CHECK:
-        source = provider_name if step.provider else "the URL"
-        return f"Polls {source} until the check passes or times out. Read-only."
-    if may_duplicate and all(
-        attempt.state in NO_EFFECT_STATES or is_unstarted(attempt) or has_failure_exit_code(attempt)
-        for attempt in step.attempts.all()
-    ):
-        return "Resends the same request. Anything that the failed attempt changed may be applied twice."
+        return f"Polls {provider_name} until the check passes or times out. Read-only."
     if may_duplicate:
-        return (
-            "Resends the same request. The outcome of the first request is unknown; if it succeeded, the "
-            "change will be applied twice."
-        )
+        return "Resends the same request. Anything that an earlier attempt changed may be applied twice."
     if step.applied_at:
         return (
             f"{provider_name} already accepted the request, so this only polls until the change is verified "
             "or the step times out. If someone reverted the change, cancel and propose a new rollback."
         )
-    spec = load_planned_steps(rollback)[step.position].spec
-    if spec.get("safe_to_retry_manually"):  # not idempotent, but the adapter declares that repeating it is harmless
-        return f"Checks {provider_name} first, and repeats the request unless the change is in place. This is safe."
-    if spec.get("idempotency_class") == IdempotencyClass.UNREPEATABLE:
-        # `may_duplicate` is False, which for such an action means that no earlier request was processed.
-        return f"Sends the request. {provider_name} has not processed any earlier request for this step."
-    prefix = (
-        f"Checks {provider_name} first. If the change is already in place, the run continues without a new request. "
-    )
-    return (
-        f"{prefix}The request is resent only if nothing has changed. {RETRY_SAFETY_MESSAGES[spec['idempotency_class']]}"
-    )
-
-
-# Keyed by idempotency class. Class D is never safe to resend.
-RETRY_SAFETY_MESSAGES = {
-    "A": "Retrying is safe because the request is idempotent.",
-    "B": "Retrying is safe because the request uses the same idempotency key.",
-    "C": "Retrying is safe because the portal tags what it creates and searches for that tag first.",
-}
+    return f"Sends the request to {provider_name}, unless the change is known to be in place."
 
 
 def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
@@ -272,8 +238,7 @@ def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> St
     return StepOption(
         name="skip",
         title=f"Skip step {step.position}",
-        text=f"The run continues without “{step.name}”. Skipping changes the approved plan, so it needs the same "
-        "approvals again.",
+        text=f"The run continues without “{step.name}”.",
         request_kind=SKIP_KIND,
         unavailable_reason=denial_reason or get_dependency_reason(rollback, step),
         icon="arrow-right",
@@ -285,7 +250,7 @@ def _build_end_early_option(rollback: Rollback, step: Step, denial_reason: str) 
         _build_skip_option(rollback, step, denial_reason),
         title=f"End step {step.position} early",
         short_title="End early",
-        text="Monitoring ends and the run continues. This changes the plan, so it needs the same approvals again.",
+        text="Monitoring ends and the run continues.",
     )
 
 
@@ -318,7 +283,7 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
         text = "Resends the undo request. Earlier steps are then undone and the run is marked as failed."
     else:
         title = "Resume run"
-        text = "The run resumes where it stopped. The next step is checked before any request is sent."
+        text = "The run resumes where it stopped."
     label = "Retry undo" if is_next_to_undo(rollback, step) else "Resume"
     choices = [
         StepOption(
@@ -342,10 +307,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
     if undoable_positions:
         noun = pluralise(len(undoable_positions), "Step")
         ranges = format_ranges(sorted(undoable_positions))
-        undo_text = (
-            f"{noun} {ranges} will be undone in reverse order, as defined in the approved plan. "
-            "The run is then marked as failed."
-        )
+        undo_text = f"{noun} {ranges} will be undone in reverse order. The run is then marked as failed."
         undo_denial_reason = denial_reason
     else:
         undo_text = "Reverts the changes made by earlier steps."
@@ -355,7 +317,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
         StepOption(
             name="retry",
             title=f"Request approval for step {step.position} again",
-            text="Creates a new approval request. The step does not run until it is approved.",
+            text="The step does not run until it is approved.",
             unavailable_reason=denial_reason,
             icon="users",
             short_title="Request again",

@@ -126,8 +126,8 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
 
 CONSEQUENCE_MESSAGES = {
     "rollback.skip": "The run continues without this step, and its changes are not applied.",
-    "rollback.adopt": "The run continues with the next step. The audit log records this step as unverified.",
-    "rollback.retry": "The request is resent. If an earlier attempt succeeded, the change will be applied twice.",
+    "rollback.adopt": "The run continues, and the step is recorded as unverified.",
+    "rollback.retry": "The request is resent. Anything that an earlier attempt changed may be applied twice.",
 }
 
 

@@ -224,7 +224,7 @@ class Assessment:
         if changed_at and changed_at > since:
             return "The monitoring settings changed around the time of the incident."
         if outcome.is_ineffective and outcome.failing_after and self._has_risky_target:
-            return "The same paths fail, but the plan warned that the target may not work, so the fault may be another."
+            return "The same paths failed, but the plan had warned that the target might not work."
         for failure in list_failures(environment, self._started_at, self._interval.end):
             if verdict is OutcomeVerdict.BETTER and failure.ended_at:
                 return "A dependency recovered at about the same time."
@@ -233,7 +233,7 @@ class Assessment:
                 if verdict is OutcomeVerdict.WORSE:
                     return "More requests failed afterwards, but a dependency failed at about the same time."
                 if verdict is OutcomeVerdict.SAME:
-                    return "Requests also failed afterwards, but a dependency has failed since the run started."
+                    return "Requests also failed afterwards, but a dependency failed after the run started."
         return ""
 
     def _judge_symptoms(self, outcome: RunOutcome) -> RunOutcome | None:
@@ -259,12 +259,12 @@ class Assessment:
             return outcome
         has_ended = None if self.is_over or period.ended_at else have_symptoms_ended(before, run.environment, self.now)
         if has_ended:
-            reason = f"{version} does not have the regression that verification found."
+            reason = f"{version} did not have the regression that verification found."
             return replace(outcome, verdict=OutcomeVerdict.BETTER, reason=reason)
         if has_ended is False and self.now < self._interval.start + get_window(run.environment):
             return None
         if any(symptom.source == SMOKE_TEST_SOURCE for symptom in list_symptoms(before)):
-            return replace(outcome, reason=f"The smoke test that failed has not passed on {version}. Run it there.")
+            return replace(outcome, reason=f"The smoke test that failed was not seen to pass on {version}.")
         return replace(outcome, reason=f"The regression that verification found was not seen to end on {version}.")
 
     def _get_conclusive_observations(self) -> QuerySet[ReleaseObservation]:

@@ -120,9 +120,11 @@ def compare_paths(
         if not reading.is_failing or path not in latest or latest[path].failures
     }
     after = _add_assets_after(environment, before, after, interval, awaits_assets=awaits_assets)
+    paths = {*before, *after}
+    if "" not in after and any(path and reading.is_failing for path, reading in before.items()):
+        paths.discard("")  # rounds without paths, which nothing measures again
     return tuple(
-        PathOutcome(path, before.get(path, PathReading()), after.get(path, PathReading()))
-        for path in sorted({*before, *after})
+        PathOutcome(path, before.get(path, PathReading()), after.get(path, PathReading())) for path in sorted(paths)
     )
 
 
@@ -135,7 +137,7 @@ def judge_rollback(paths: tuple[PathOutcome, ...], version: str) -> RunOutcome:
     if broken and sum(row.change_percent for row in broken) >= sum(row.change_percent for row in improved):
         return RunOutcome(OutcomeVerdict.WORSE, _describe_regression(paths, version), paths)
     if changed := [row.path for row in paths if row.after.state is PathState.CHANGED]:
-        reason = f"{version} served a different page at {format_names(changed)}. Check that it is the right one."
+        reason = f"{version} served a different page at {format_names(changed)}."
         return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
     blank = [row for row in paths if row.after.has_broken_asset]
     if blank and not all(row.before.has_broken_asset and row.verdict is OutcomeVerdict.SAME for row in blank):
@@ -162,7 +164,7 @@ def judge_rollback(paths: tuple[PathOutcome, ...], version: str) -> RunOutcome:
 
 
 def judge_undo(paths: tuple[PathOutcome, ...], undone: RunOutcome, version: str) -> RunOutcome:
-    """Judge an undo by whether it restored the state before the rollback, which includes the known fault."""
+    """Judge an undo by whether it restored the state before the rollback, including whatever failed then."""
     after = {row.path: row.after for row in paths}
     restored = [PathOutcome(row.path, row.before, after.get(row.path, PathReading())) for row in undone.paths]
     if broken := [row.path for row in restored if row.verdict is OutcomeVerdict.WORSE]:
@@ -173,14 +175,14 @@ def judge_undo(paths: tuple[PathOutcome, ...], undone: RunOutcome, version: str)
     awaited = {row.path for row in undone.worse_paths} - improved
     for row in restored:
         if row.path in awaited and row.trend is Trend.UNCLEAR and row.after.impact_percent > row.before.impact_percent:
-            reason = f"{row.path} may still fail more often on {version} than before the switch."
+            reason = _describe_rates(row, version)
             return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
     if undone.has_regression:
-        reason = f"{version} is live again, but the monitored paths do not show the regression that got worse."
+        reason = "The monitored paths did not show the regression that got worse."
         return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
-    reason = "The service is no longer worse than before the switch."
-    if failing := [row.path for row in restored if not row.after.is_passing]:
-        reason += f" {version} still has its known fault at {format_names(failing)}."
+    reason = f"The checks on {version} were no worse than before the switch."
+    if failing := [row.path for row in restored if row.after.is_failing]:
+        reason += f" {format_names(failing)} failed."
     return RunOutcome(OutcomeVerdict.BETTER, reason, paths)
 
 

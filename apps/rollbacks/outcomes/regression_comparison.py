@@ -30,9 +30,7 @@ def judge_regressions(
     if not symptoms_before <= symptoms_after:
         return replace(outcome, reason=f"Verification found a different regression on {version}.")
     if any(key.source == SMOKE_TEST_SOURCE for key, _ in symptoms_before):  # exit codes do not identify a fault
-        return replace(
-            outcome, reason=f"The smoke test fails on {version} too. It is unknown whether the fault is the same."
-        )
+        return replace(outcome, reason=f"The smoke test failed on {version} too.")
     earlier, later = _load_measurements(before), _load_measurements(after)
     trends = {_find_trend(kind, earlier.get(key, []), later.get(key, [])) for key, kind in symptoms_before}
     if trends == {Trend.SIMILAR}:

@@ -221,7 +221,8 @@ def test_rollback_of_a_slow_release_is_judged_by_latency(run, latency_ms, verdic
     store_rounds(run, 10, 100, HEALTHY, latency_ms=latency_ms)
     assert bool(assess_at(run, 100).outcome) is (verdict == "better")
     store_rounds(run, 100, 400, HEALTHY, latency_ms=latency_ms)
-    assert assess_at(run, 400).outcome.verdict == verdict
+    outcome = assess_at(run, 400).outcome
+    assert (outcome.verdict, outcome.figures) == (verdict, f"Latency on /: 1,500 ms → {latency_ms:,} ms.")
 
 
 @pytest.mark.parametrize(("restarts", "kinds"), [(0, ["rollback.helped"]), (4, [])])
@@ -326,3 +327,12 @@ def test_regression_in_both_releases_is_compared_by_size(run, latency_ms, kind):
 
     store_rounds(run, 400, 500, HEALTHY, latency_ms=40)
     assert not assess_at(run, 500).is_still_worse
+
+
+def test_rounds_without_paths_do_not_hide_a_measured_recovery(run):
+    store_rounds(run, -120, 0, FAULTY)
+    earlier_rounds = run.environment.probe_rounds.filter(at__lt=run.approved_at - timedelta(seconds=60))
+    earlier_rounds.update(paths={}, responses={})
+    store_rounds(run, 20, 400, HEALTHY)
+    outcome = assess_at(run, 400).outcome
+    assert (outcome.verdict, outcome.figures) == ("better", "Errors: 50% → 0%.")

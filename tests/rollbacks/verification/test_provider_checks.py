@@ -164,5 +164,5 @@ def test_poll_interval_scales_with_metric_window(minutes: int | None, seconds: f
 
 def test_retry_description_names_provider(scenario: Any, vendor: FakeVendor) -> None:
     rollback = scenario.propose(METRIC_CHECK_PLAYBOOK)
-    description = options.describe_retry(rollback, rollback.steps.get(), "Foreign", may_duplicate=False)
+    description = options.describe_retry(rollback.steps.get(), "Foreign", may_duplicate=False)
     assert description == "Polls Foreign until the check passes or times out. Read-only."

@@ -239,7 +239,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     store_rounds(undo, 20, 120, FAULTY)
     assert assess_at(undo, 120).outcome.verdict == "better"
     assert not undo.stages.exists()
-    assert "known fault at /cart" in list_outcome_emails(scenario.rae)[-1].text
+    assert "/cart failed." in list_outcome_emails(scenario.rae)[-1].text
 
 
 @pytest.mark.parametrize("before", [HEALTHY, FAULTY], ids=["unmeasured fault", "measured fault"])
