@@ -36,6 +36,7 @@ from apps.deployments.models import (
     EnvironmentConnection,
 )
 from apps.deployments.services import confirm_required_text, find_probe_route, load_headers
+from apps.health.conditions import list_routine_rounds, store_rounds
 from apps.health.definition import list_requested_paths, list_round_paths
 from apps.health.models import ProbeRound, ReleaseObservation
 from apps.health.period_boundaries import record_start_ups
@@ -224,9 +225,12 @@ def _store_rounds(finished: Sequence[PendingRound]) -> list[ProbeRound]:
     """
     probe_rounds = process_each(finished, _build_probe_round, key=attrgetter("environment.pk"), lease=TYPICAL_INTERVAL)
     process_batch(probe_rounds, record_start_ups, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL)
+    routine_rounds = list_routine_rounds(probe_rounds)
+    other_rounds = [probe_round for probe_round in probe_rounds if probe_round not in routine_rounds]
     stored_rounds = process_batch(
-        probe_rounds, ProbeRound.objects.bulk_create, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL
+        routine_rounds, ProbeRound.objects.bulk_create, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL
     )
+    stored_rounds += process_batch(other_rounds, store_rounds, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL)
 
     with_new_text = [pending for pending in finished if pending.environment.monitoring.unconfirmed_paths]
     process_each(with_new_text, _confirm_text, key=attrgetter("environment.pk"), lease=TYPICAL_INTERVAL)

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from apps.core.clock import database_now
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.deployments.services import find_probe_route
+from apps.health.conditions import store_rounds
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import ProbeRound, VerificationSample
 from apps.health.path_types import PathState
@@ -27,7 +28,7 @@ def check_edge(environment: Environment) -> None:
     results = probe_paths(environment, find_probe_route(environment))
     probe_round = build_round(environment, results, database_now(), version="")
     if probe_round.edge_failure in POSSIBLE_EDGE_OUTAGES:
-        probe_round.save()
+        store_rounds([probe_round])
 
 
 def find_standing_cause(environment: Environment, live_since: datetime | None, until: datetime) -> str:

@@ -19,6 +19,7 @@ HOST_SOURCE = "host"
 SMOKE_TEST_SOURCE = "smoke_test"
 IS_SMOKE_TEST_FAILURE = Q(symptoms__contains=[{"source": SMOKE_TEST_SOURCE}])  # of a `ReleaseObservation`
 MAX_DETAIL_LENGTH = 300
+ENDING_KEY = "ending"  # in `Condition.figures`
 EMPTY_OBJECT = models.Value({}, models.JSONField())
 
 
@@ -97,6 +98,11 @@ class ProbeRound(OrganisationRow):
     @property
     def signed_out_paths(self) -> list[str]:
         return [path for path, response in self.responses.items() if response.get("is_signed_out")]
+
+    @property
+    def is_clean(self) -> bool:
+        """Whether it shows nothing wrong. It may have measured nothing."""
+        return not (self.failures or self.edge_failure or self.signed_out_paths)
 
     @property
     def is_fully_blocked(self) -> bool:
@@ -339,6 +345,13 @@ class ConditionKind(models.TextChoices):
     USER_REPORT = "user_report"
 
 
+class ConditionEnding(models.TextChoices):
+    """How a condition ended. It is stored in `figures`."""
+
+    RECOVERED = "recovered"  # a measurement showed it
+    REMOVED = "removed"  # its subject is no longer measured
+
+
 class Condition(OrganisationRow):
     """One fact about an environment, from `since` until `until`. It has no prose, and is worded when it is read.
 
@@ -369,6 +382,10 @@ class Condition(OrganisationRow):
     @property
     def is_open(self) -> bool:
         return self.until is None
+
+    @property
+    def has_recovered(self) -> bool:
+        return self.figures.get(ENDING_KEY) == ConditionEnding.RECOVERED
 
 
 class Failure(OrganisationRow):

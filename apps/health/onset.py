@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Environment, VerificationState
@@ -10,10 +9,10 @@ from apps.health.models import ReleaseObservation
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.periods import MAX_START_UP_DURATION, get_current_period
 from apps.health.samples import MAX_WINDOW, filter_measured, list_failure_times, to_samples
+from apps.health.samples.error_rate import find_streak_start, get_max_failure_gap
 from apps.health.status import get_health
 from apps.health.warning_kinds import WarningKind
 
-MAX_FAILURE_GAP = timedelta(minutes=2)  # extended for checks with a longer interval
 MAX_BACKDATING = timedelta(days=1)
 
 
@@ -41,7 +40,7 @@ def find_failure_start(environment: Environment, now: datetime) -> datetime:
 
 def find_first_failed_check(environment: Environment, since: datetime, until: datetime) -> datetime:
     """Return the start of the failed synthetic checks that lead up to `until`, or `until` if there are none."""
-    max_gap = max(MAX_FAILURE_GAP, timedelta(seconds=2 * environment.monitoring.interval_seconds))
+    max_gap = get_max_failure_gap(environment.monitoring.interval_seconds)
     return find_streak_start(list_failure_times(environment, since, until), until, max_gap)
 
 
@@ -59,15 +58,3 @@ def may_be_unreported_deployment(environment: Environment, since: datetime, now:
     failed = rounds.filter(at__gte=failed_at, failures__gt=0).exclude(responses={})
     statuses = {sample.status for sample in to_samples(failed) if sample.failures}
     return bool(previous and not previous.failures and statuses) and statuses <= {None, *UNAVAILABLE_STATUSES}
-
-
-def find_streak_start(
-    failure_times: Iterable[datetime], until: datetime, max_gap: timedelta = MAX_FAILURE_GAP
-) -> datetime:
-    """Return the start of the unbroken failure streak leading up to `until`. Pass the latest failure first."""
-    streak_start = until
-    for failed_at in failure_times:
-        if streak_start - failed_at > max_gap:
-            break
-        streak_start = failed_at
-    return streak_start

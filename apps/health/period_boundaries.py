@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from django.db import transaction
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, SOURCE_HOST, SOURCE_PUBLIC_URL, Environment, LivePeriod
-from apps.health.models import ProbeRound, VerificationSample
+from apps.health.models import ConditionKind, ProbeRound, VerificationSample
 from apps.health.periods import (
     MAINTENANCE_DETAIL,
     MAX_ROLLOUT_DURATION,
@@ -112,6 +112,7 @@ def end_maintenance(environment: Environment, now: datetime) -> None:
 
 
 def _discard_maintenance_rounds(environment: Environment) -> None:
-    """Correct the rounds that began before the maintenance was recorded."""
+    """Correct the rounds that began before the maintenance was recorded, and the conditions that they opened."""
     rounds = environment.probe_rounds.filter(at__gte=environment.maintenance_started_at).exclude(responses={})
     rounds.update(requests=0, failures=0, slowest_ms=None, paths={}, responses={}, detail=MAINTENANCE_DETAIL)
+    environment.conditions.filter(kind=ConditionKind.CHECKS, since__gte=environment.maintenance_started_at).delete()

@@ -18,7 +18,7 @@ from apps.detection.monitors.trigger import (
     is_measurable,
 )
 from apps.health.models import ProbeRound
-from apps.health.onset import find_streak_start
+from apps.health.samples.error_rate import find_streak_start
 from apps.playbooks.definition.guidance import Trigger
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory

@@ -14,6 +14,7 @@ from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import lifecycle as deployments
+from apps.health.conditions import ROUND_KINDS
 from apps.health.models import ProbeRound
 from apps.health.samples.error_rate import MAX_WINDOW
 from apps.incidents import lifecycle
@@ -22,6 +23,7 @@ from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
 from tests.approvals.baseline import approve_configuration
+from tests.health.support.rounds import save_round
 
 
 def create_production_environment(
@@ -62,13 +64,9 @@ class IncidentFactory(DjangoModelFactory):
 def record_probe_round(environment: Environment, failures: int, requests: int = 20) -> None:
     """Record an external probe round at the current time, and move earlier ones out of the rolling window."""
     ProbeRound.objects.filter(environment=environment).update(at=F("at") - MAX_WINDOW)
-    ProbeRound.objects.create(
-        organisation_id=environment.organisation_id,
-        environment=environment,
-        at=timezone.now(),
-        requests=requests,
-        failures=failures,
-    )
+    times = {name: F(name) - MAX_WINDOW for name in ("since", "last_seen_at", "until")}
+    environment.conditions.filter(kind__in=ROUND_KINDS).update(**times)
+    save_round(environment, at=timezone.now(), requests=requests, failures=failures)
 
 
 def create_responder_for(service):

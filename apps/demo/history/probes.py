@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
+from itertools import groupby
+from operator import attrgetter
 
 from django.utils import timezone
 
 from apps.demo.history.services import PROBE_INTERVAL_SECONDS
 from apps.demo.history.verification import FAILING_LATENCY_MS, HEALTHY_LATENCY_MS, REQUESTS_PER_SAMPLE, Outage
 from apps.deployments.models import Environment
+from apps.health.conditions import ROUND_KINDS, list_routine_rounds, store_rounds
 from apps.health.models import ProbeRound
 
 
@@ -33,4 +37,14 @@ def seed_probe_history(environment: Environment, since: datetime, outage: Outage
             )
         )
     ProbeRound.objects.filter(environment=environment, at__gte=since).delete()
-    ProbeRound.objects.bulk_create(rounds)
+    environment.conditions.filter(kind__in=ROUND_KINDS).exclude(until__lt=since).delete()
+    replay_rounds(rounds)
+
+
+def replay_rounds(rounds: Sequence[ProbeRound]) -> None:
+    """Store one environment's rounds, oldest first, with the conditions that they would have opened and ended."""
+    for is_clean, group in groupby(rounds, key=attrgetter("is_clean")):
+        pending = list(group)
+        while pending and not (is_clean and list_routine_rounds(pending[:1])):
+            store_rounds([pending.pop(0)])
+        ProbeRound.objects.bulk_create(pending)

@@ -15,9 +15,10 @@ from apps.detection.alarms.correlation import CORRELATION_WINDOW, exceeds_severi
 from apps.detection.response.reporting import Ending
 from apps.detection.response.state import EnvironmentState, Impact, Problem
 from apps.health.models import Failure, ProbeRound
-from apps.health.onset import find_first_failed_check, find_streak_start
+from apps.health.onset import find_first_failed_check
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, filter_measured, is_stale, sum_window
+from apps.health.samples.error_rate import find_streak_start
 from apps.health.signals import format_percent
 from apps.health.status import Health, Measurement
 from apps.incidents.models import Incident, Severity

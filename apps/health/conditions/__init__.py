@@ -3,5 +3,9 @@
 A kind's writer calls `record_conditions` in the transaction that stores the fact. Everything else only reads.
 """
 
+from apps.health.conditions.figures import SIGNED_OUT, CheckFigures, EdgeFigures, ProcessFigures
+from apps.health.conditions.freshness import is_current
+from apps.health.conditions.processes import record_processes
+from apps.health.conditions.rounds import ROUND_KINDS, list_routine_rounds, store_rounds
 from apps.health.conditions.store import Sighting, list_conditions, list_open_conditions, record_conditions
 from apps.health.conditions.wording import describe_condition

@@ -14,7 +14,7 @@ from django.db.models import Q, QuerySet
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
-from apps.health.models import Condition, ConditionKind
+from apps.health.models import ENDING_KEY, Condition, ConditionEnding, ConditionKind
 
 
 @dataclass(frozen=True)
@@ -49,6 +49,25 @@ def record_conditions(
     for condition in open_by_subject.values():
         condition.until = max(at, condition.since)
         condition.save(update_fields=["until"])
+
+
+def open_condition(environment: Environment, kind: ConditionKind, subject: str, since: datetime) -> Condition:
+    """Return an unsaved condition in the live period that includes `since`."""
+    return Condition(
+        organisation_id=environment.organisation_id,
+        environment=environment,
+        kind=kind,
+        subject=subject,
+        live_period=environment.live_periods.filter(started_at__lte=since).order_by("started_at").last(),
+        since=since,
+        last_seen_at=since,
+    )
+
+
+def end_condition(condition: Condition, at: datetime, ending: ConditionEnding) -> None:
+    condition.until = max(at, condition.last_seen_at)
+    condition.figures[ENDING_KEY] = ending
+    condition.save(update_fields=["until", "figures"])
 
 
 def list_open_conditions(environment_ids: Collection[UUID]) -> dict[UUID, list[Condition]]:

@@ -14,6 +14,7 @@ from apps.health.samples.error_rate import (
     MIN_RECOVERY_ROUNDS,
     ErrorSample,
     is_failing,
+    is_passing,
     select_window,
     sum_samples,
     sum_window,
@@ -32,6 +33,13 @@ class RecentRound(NamedTuple):
     paths: Mapping[str, StoredPathResult]
     responses: Mapping[str, StoredResponse]
     edge_failure: str = ""
+
+    def has_failed(self, path: str, threshold_percent: float = 0) -> bool:
+        """Return whether more than that share of the path's requests failed. "" is all paths together."""
+        if not path:
+            return 100 * self.failures > threshold_percent * self.requests
+        result = self.paths.get(path)
+        return result is not None and 100 * result["failures"] > threshold_percent * result["requests"]
 
     @property
     def failed_paths(self) -> list[str]:
@@ -57,6 +65,7 @@ class CurrentErrors:
     is_recovery_unconfirmed: bool = False
     # The failing paths in the window of `total`. Their own can be longer, because each has fewer requests.
     paths_in_total_window: Mapping[str, ErrorSample] = field(default_factory=dict)
+    paths_above_threshold: Mapping[str, ErrorSample] = field(default_factory=dict)  # even after one failed round
 
 
 def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) -> CurrentErrors | None:
@@ -67,15 +76,20 @@ def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) ->
     total = sum_window(ErrorSample(row.requests, row.failures, row.at, row.live_since) for row in rounds)
     if total is None:
         return None
-    failing_paths, paths_in_total_window = {}, {}
+    failing_paths, paths_in_total_window, above_threshold = {}, {}, {}
     for path, series in _iter_failed_series([row for row in rounds if row.requests]):
-        if is_failing(select_window(series), threshold_percent) and (window := sum_window(series)):
-            failing_paths[path] = window
+        window = select_window(series)
+        if not is_passing(window, threshold_percent):
+            above_threshold[path] = sum_samples(window)
+        if is_failing(window, threshold_percent):
+            failing_paths[path] = sum_samples(window)
             recent = [sample for sample in series if total.measured_at - sample.measured_at <= total.span]
             paths_in_total_window[path] = sum_samples(recent)
     unclear_paths = {path: response["detail"] for path, response in rounds[0].responses.items() if "detail" in response}
     is_unconfirmed = _is_recovery_unconfirmed(rounds, total)
-    return CurrentErrors(total, failing_paths, is_starting, unclear_paths, is_unconfirmed, paths_in_total_window)
+    return CurrentErrors(
+        total, failing_paths, is_starting, unclear_paths, is_unconfirmed, paths_in_total_window, above_threshold
+    )
 
 
 def _is_recovery_unconfirmed(rounds: Sequence[RecentRound], total: ErrorSample) -> bool:

@@ -18,6 +18,7 @@ MAX_ROUNDS_PER_WINDOW = 31
 MIN_FAILED_ROUNDS = 2  # a single one is common in a healthy service
 MIN_RECOVERY_TIME = timedelta(minutes=1)
 MIN_RECOVERY_ROUNDS = 3
+MAX_FAILURE_GAP = timedelta(minutes=2)  # extended for checks with a longer interval
 RECOVERY_GAP_FACTOR = 4  # intermittent failures must stay away this many times longer than they did before
 
 
@@ -107,3 +108,20 @@ def drop_recovered_failures(rounds: Sequence[ErrorSample]) -> Sequence[ErrorSamp
         and rounds[0].measured_at - rounds[success_count].measured_at >= MIN_RECOVERY_TIME
     )
     return rounds[:success_count] if has_recovered else rounds
+
+
+def get_max_failure_gap(interval_seconds: float) -> timedelta:
+    """Return how far apart two failed rounds of one streak can be."""
+    return max(MAX_FAILURE_GAP, timedelta(seconds=2 * interval_seconds))
+
+
+def find_streak_start(
+    failure_times: Iterable[datetime], until: datetime, max_gap: timedelta = MAX_FAILURE_GAP
+) -> datetime:
+    """Return the start of the unbroken failure streak leading up to `until`. Pass the latest failure first."""
+    streak_start = until
+    for failed_at in failure_times:
+        if streak_start - failed_at > max_gap:
+            break
+        streak_start = failed_at
+    return streak_start

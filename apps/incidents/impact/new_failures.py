@@ -23,9 +23,10 @@ from apps.deployments.models import (
     build_purpose_filter,
 )
 from apps.health.models import Failure, ReleaseObservation
-from apps.health.onset import MAX_FAILURE_GAP, find_first_failed_check, may_be_unreported_deployment
+from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
 from apps.health.periods import get_current_period
 from apps.health.samples import filter_measured
+from apps.health.samples.error_rate import MAX_FAILURE_GAP
 from apps.health.status import Health
 from apps.health.warning_kinds import WarningKind
 from apps.incidents import events

@@ -25,6 +25,7 @@ from apps.deployments.models import (
     Environment,
 )
 from apps.deployments.services import lock_environment
+from apps.health.conditions import record_processes
 from apps.releases.identity.release_identity import has_same_code
 from apps.releases.identity.resolving import find_reported_deployments, is_reported_version
 from apps.releases.tracking.configuration import select_current
@@ -93,6 +94,7 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     _discover_blocked_releases(locked_env, report)
     record_blocked_deployment(locked_env, report)
     record_store_recovery(locked_env, report.fetched_at)
+    record_processes(locked_env)
     record_host_change(locked_env, previous_status)
     return locked_env
 
@@ -267,6 +269,8 @@ def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
     if report.pinned or environment.open_pins:  # a rollback is blocking new releases
         return False
     if report.live.waiting_reason or environment.waiting_since:
+        return False
+    if any(process.is_crashing for process in report.live.processes or ()):  # its condition is seen again
         return False
     if report.live.has_workers not in (None, environment.has_workers):
         return False

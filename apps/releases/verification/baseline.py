@@ -18,7 +18,6 @@ from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, 
 from apps.health import statistics
 from apps.health.edge_outages import drop_outage_readings
 from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
-from apps.health.onset import MAX_FAILURE_GAP, find_streak_start
 from apps.health.page_changes import drop_other_pages, load_known_variants
 from apps.health.periods import get_serving_interval
 from apps.health.samples import (
@@ -28,6 +27,7 @@ from apps.health.samples import (
     group_by_series,
     to_samples,
 )
+from apps.health.samples.error_rate import MAX_FAILURE_GAP, find_streak_start
 from apps.health.statistics import compute_known_median
 from apps.releases.dependencies import list_failures
 from apps.releases.identity.resolving import is_reported_version

@@ -7,22 +7,16 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.health.models import ProbeRound
 from apps.status_pages.status_page import public_page
 from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
+from tests.health.support.rounds import save_round
 
 PAGE = "/status/motion/"
 
 
 def create_probe_round(environment, *, failures=0, seconds_ago=0):
-    ProbeRound.objects.create(
-        organisation=environment.organisation,
-        environment=environment,
-        requests=4,
-        failures=failures,
-        at=timezone.now() - timedelta(seconds=seconds_ago),
-    )
+    save_round(environment, requests=4, failures=failures, at=timezone.now() - timedelta(seconds=seconds_ago))
 
 
 @pytest.fixture

@@ -8,6 +8,7 @@ from apps.deployments.models import Environment
 from apps.health.models import ProbeRound
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.response import respond
+from tests.health.support.rounds import save_rounds
 
 INTERVAL = timedelta(seconds=10)
 DOWN = "x" * 8
@@ -16,7 +17,7 @@ DOWN = "x" * 8
 def store_rounds(environment, pattern, until=None):
     """Store a round every ten seconds. Those that `pattern` marks with "x" fail."""
     until = until or timezone.now()
-    ProbeRound.objects.bulk_create(
+    save_rounds(
         ProbeRound(
             organisation_id=environment.organisation_id,
             environment=environment,

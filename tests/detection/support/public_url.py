@@ -3,12 +3,13 @@
 from datetime import timedelta
 
 from apps.health.models import ProbeRound, ReleaseObservation
+from tests.health.support.rounds import save_rounds
 
 
 def record_probe_hour(team, *, failures=0, slowest_ms=5, version=""):
     times = [team.now + timedelta(seconds=10 * number) for number in range(1, 361)]
     team.now = times[-1]
-    ProbeRound.objects.bulk_create(
+    save_rounds(
         ProbeRound(
             organisation=team.environment.organisation,
             environment=team.environment,

@@ -9,6 +9,7 @@ from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment
 from apps.health.models import ProbeRound, ReleaseObservation, SmokeTest
 from apps.health.symptoms import Symptom
 from apps.releases.tracking.restarts import add_recent_restarts
+from tests.health.support.rounds import save_host_report, save_rounds
 from tests.incidents.factories import create_live_deployment
 
 
@@ -39,14 +40,13 @@ def record_rounds(environment, pattern, *, ago=0, status=500, latency_ms=50, oth
             row.paths[path] = {"requests": 1, "failures": count, "latency_ms": latency_ms, "page": path}
             row.responses[path] = {"status": status if count else 200, "fingerprint": None}
         rounds.append(row)
-    return ProbeRound.objects.bulk_create(rounds)
+    return save_rounds(rounds)
 
 
 def report_worker(environment, *, is_crashing, restarts=3, ago=0):
     processes = {"worker": {"restarts": restarts, "is_crashing": is_crashing}}
     report = {"at": seconds_ago(ago).isoformat(), "live": environment.live.reference, "processes": processes}
-    environment.host_report = add_recent_restarts(report, environment.host_report)
-    environment.save(update_fields=["host_report"])
+    save_host_report(environment, add_recent_restarts(report, environment.host_report))
 
 
 def record_smoke_test(environment, state, *, ago=0, **fields):

@@ -3,10 +3,11 @@
 from datetime import timedelta
 
 from apps.health.models import ProbeRound
+from tests.health.support.rounds import save_rounds
 
 
 def add_samples(environment, started_at):
-    ProbeRound.objects.bulk_create(
+    save_rounds(
         ProbeRound(
             organisation_id=environment.organisation_id,
             environment=environment,

@@ -7,6 +7,7 @@ from apps.deployments.models import Environment
 from apps.health.models import ProbeRound
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import effectiveness
+from tests.health.support.rounds import save_rounds
 from tests.rollbacks.time_travel import backdate_rows
 
 HEALTHY = {"/": 200, "/cart": 200}
@@ -18,7 +19,7 @@ def store_rounds(run, start, end, statuses, **figures):
     """Store a round every ten seconds, with an HTTP status or None for each path."""
     if start < 0:  # fixtures make the replaced release live only just before the run
         _backdate_earlier_releases(run)
-    ProbeRound.objects.bulk_create(
+    save_rounds(
         ProbeRound(
             organisation=run.organisation,
             environment=run.environment,

@@ -1,0 +1,53 @@
+"""The figures of the conditions that synthetic checks and host reports show. No I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from apps.health.models import Condition
+from rollback_portal.stored_json import parse_stored
+
+SIGNED_OUT = "signed_out"
+
+
+@dataclass(frozen=True)
+class CheckFigures:
+    """The rolling window of a path, which is the subject. The subject is "" if its rounds do not name their paths."""
+
+    status: int | None  # of the latest failure; None without a response
+    requests: int
+    failures: int
+    is_repeated: bool  # a single failed round is common in a healthy service
+
+    @classmethod
+    def from_condition(cls, condition: Condition) -> CheckFigures:
+        return parse_stored(cls, condition.figures)
+
+    @property
+    def percent(self) -> float:
+        """The error rate, 0 to 100."""
+        return 100.0 * self.failures / self.requests
+
+
+@dataclass(frozen=True)
+class EdgeFigures:
+    """Why requests did not reach the application: an `EdgeFailure`, or SIGNED_OUT for the path that is the subject."""
+
+    code: str
+    is_fully_blocked: bool = False
+
+    @classmethod
+    def from_condition(cls, condition: Condition) -> EdgeFigures:
+        return parse_stored(cls, condition.figures)
+
+
+@dataclass(frozen=True)
+class ProcessFigures:
+    """A process, which is the subject. If it is not crashing, it came back up too recently to count as stable."""
+
+    restarts: int
+    is_crashing: bool
+
+    @classmethod
+    def from_condition(cls, condition: Condition) -> ProcessFigures:
+        return parse_stored(cls, condition.figures)

@@ -1,0 +1,30 @@
+"""Whether a condition may be stated in the present tense. No I/O."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from apps.core.clock import is_recent
+from apps.deployments.models import Environment
+from apps.deployments.models.host_state import MAX_HOST_REPORT_AGE
+from apps.health.conditions.figures import ProcessFigures
+from apps.health.conditions.rounds import ROUND_KINDS
+from apps.health.models import Condition, ConditionKind
+from apps.health.samples import is_stale
+
+
+def is_current(condition: Condition, environment: Environment, now: datetime) -> bool:
+    """Return whether the condition is open and was seen lately. Otherwise, only say when it was last seen.
+
+    Failed checks and crashes belong to the release that was measured, so they are not current after a switch.
+    """
+    if not condition.is_open:
+        return False
+    seen_at = condition.last_seen_at
+    is_replaced = environment.live_since is not None and seen_at < environment.live_since
+    if condition.kind == ConditionKind.PROCESS:
+        is_crashing = ProcessFigures.from_condition(condition).is_crashing
+        return is_crashing and not is_replaced and is_recent(seen_at, now, MAX_HOST_REPORT_AGE)
+    if condition.kind == ConditionKind.CHECKS and is_replaced:
+        return False
+    return condition.kind not in ROUND_KINDS or not is_stale(environment, seen_at, now)
