@@ -407,7 +407,7 @@ def build_public_card(incident: Incident) -> Message:
 
 
 def _iter_time_facts(incident: Incident) -> Iterator[str]:
-    yield f"Started: {format_local_time(incident.organisation, incident.started_at)}"
+    yield f"{incident.start_label}: {format_local_time(incident.organisation, incident.started_at)}"
     if incident.resolved_at:
         yield f"Resolved: {format_local_time(incident.organisation, incident.resolved_at)}"
     elif incident.next_update_at:

@@ -32,7 +32,7 @@ from django.db.models.functions import Coalesce, Least, TruncMonth
 from apps.accounts.permissions import filter_by_visibility
 from apps.deployments.models import RunPurpose, non_production_filter
 from apps.incidents.duplicates import build_incident_filter, select_survivor_field
-from apps.incidents.models import Incident
+from apps.incidents.models import Incident, StartSource
 from apps.metrics.definitions import (
     AFFECTED_USERS,
     FALSE_ALARM_RATE,
@@ -89,12 +89,13 @@ def select_incidents(selection: Selection) -> QuerySet[Incident]:
     first_declared_at = Least("declared_at", _select_first_duplicate_declaration("pk"))
     # An incident can be recorded retrospectively, after it was resolved. It then has no time to detection.
     was_declared_while_open = Q(resolved_at=None) | Q(resolved_at__gte=first_declared_at)
+    has_start = ~Q(start_source=StartSource.DECLARED)
     incidents: QuerySet[Any] = (
         Incident.objects.unmerged()
         .filter(organisation=selection.organisation)
         .alias(
             counted_at=Least("declared_at", "resolved_at"),  # decides the reporting period that it counts in
-            time_to_detect=Case(When(was_declared_while_open, then=first_declared_at - F("started_at"))),
+            time_to_detect=Case(When(was_declared_while_open & has_start, then=first_declared_at - F("started_at"))),
             time_to_close=F("resolved_at") - F("started_at"),
         )
     )

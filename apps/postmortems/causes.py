@@ -1,14 +1,16 @@
-"""The releases that an incident is blamed on or that the evidence points to, and their events for the timeline."""
+"""The releases that an incident is blamed on or that failed during it, and their events for the timeline."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from datetime import datetime
 
+from django.db.models import Exists, OuterRef, Q
+
 from apps.deployments.events import DEPLOYMENT_REGISTERED, LIVE_AFTER_RUN, OBSERVED_LIVE, VERIFICATION_FAILED, WENT_LIVE
-from apps.deployments.models import Deployment, RunPurpose
-from apps.incidents.causes import get_causes, get_present_failure, rank_suspects
+from apps.deployments.models import Deployment, RunPurpose, VerificationState
+from apps.health.models import ReleaseObservation
+from apps.incidents.causes import get_causes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import SUSPECT_CLEARED
 from apps.incidents.models import Incident
@@ -26,30 +28,38 @@ def list_suspects(incident: Incident) -> list[Deployment]:
     return list(dict.fromkeys(suspects))
 
 
-def list_implicated(incident: Incident) -> list[Deployment]:
-    """Return the releases in `incident.environment` against which there is more than their timing, likeliest first.
+def list_failed(incident: Incident) -> list[Deployment]:
+    """Return the releases that failed verification while live in `incident.environment` during the incident.
 
-    Such a release failed verification, never finished its rollout, or was rolled back and that was not found
-    ineffective. There are none if a user has withdrawn the blame.
+    They are in the order of their failures. There are none if a user has withdrawn the blame.
     """
     if incident.suspect is None and incident.events.filter(kind=SUSPECT_CLEARED.name).exists():
         return []
-    failures = [get_present_failure(incident)]
-    if not failures[0].is_first:
-        first = replace(failures[0], started_at=incident.started_at, detected_at=incident.declared_at, is_first=True)
-        failures.insert(0, first)
-    suspects = [suspect for failure in failures for suspect in rank_suspects(incident.environment, failure)]
-    return list(dict.fromkeys(suspect.deployment for suspect in suspects if suspect.has_failed))
+    passes_before_start = ReleaseObservation.objects.filter(
+        live_period=OuterRef("live_period"),
+        state=VerificationState.VERIFIED,
+        finished_at__range=(OuterRef("finished_at"), incident.started_at),
+    )
+    failures = ReleaseObservation.objects.filter(
+        Q(live_period__ended_at=None) | Q(live_period__ended_at__gt=incident.started_at),
+        ~Exists(passes_before_start),
+        live_period__environment=incident.environment_id,
+        state=VerificationState.FAILED,
+    )
+    if incident.resolved_at:
+        failures = failures.filter(finished_at__lte=incident.resolved_at)
+    failures = failures.select_related("live_period__deployment").order_by("finished_at")
+    return list(dict.fromkeys(failure.live_period.deployment for failure in failures))
 
 
 def list_cause_seqs(incident: Incident) -> list[int]:
     """Return the sequence numbers of each blamed release's deployment and failed verification.
 
-    If no one has blamed a release, use those that the evidence points to, or else those that were rolled back.
+    If no one has blamed a release, use those that failed, or else those that were rolled back.
     These events usually precede the incident, so they are not part of its history.
     """
     seqs = []
-    for suspect in list_suspects(incident) or list_implicated(incident) or _list_rolled_back(incident):
+    for suspect in list_suspects(incident) or list_failed(incident) or _list_rolled_back(incident):
         events = Event.objects.filter(
             organisation_id=incident.organisation_id,
             subject_kind="deployment",

@@ -15,7 +15,7 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import RESOLVED
 from apps.incidents.impact import focus_on_environment, get_environments
 from apps.incidents.models import Incident
-from apps.postmortems.causes import list_implicated
+from apps.postmortems.causes import list_failed
 from apps.postmortems.models import ErrorRateArchive, PostmortemRevision, ReviewSnapshot
 from apps.rollbacks.progress import build_chart
 from apps.timeline.consumers import event_handler
@@ -76,7 +76,7 @@ def build_charts(incident: Incident) -> list[EnvironmentChart]:
     charts = []
     for environment in get_environments(incident):
         focused = focus_on_environment(incident, environment)
-        chart = build_chart(focused, focused.suspect or next(iter(list_implicated(focused)), None))
+        chart = build_chart(focused, focused.suspect or next(iter(list_failed(focused)), None))
         points = chart.points
         for series in archived_series:
             points = _extend(points, [(at, rate) for at, rate in series.get(environment.pk, []) if at <= chart.now])

@@ -12,11 +12,11 @@ from apps.deployments.models import Deployment
 from apps.incidents.causes import describe_changes, get_go_live
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
-from apps.incidents.models import Incident
+from apps.incidents.models import Incident, StartSource
 from apps.metrics.definitions import FALSE_ALARM_RATE, LOSS_RATE
 from apps.metrics.report import get_incident_metrics
 from apps.postmortems import timeline_selection
-from apps.postmortems.causes import list_cause_seqs, list_implicated, list_suspects
+from apps.postmortems.causes import list_cause_seqs, list_failed, list_suspects
 from apps.postmortems.release_times import describe_go_live
 from apps.postmortems.setbacks import list_setbacks
 from apps.releases.gate import list_root_causes
@@ -51,14 +51,14 @@ def _draft_summary(incident: Incident) -> str:
     """Describe when and where the incident happened, followed by a line for each release and run, and the recovery."""
     zone = get_organisation_time_zone(incident.organisation)
     started_at = timezone.localtime(incident.started_at, zone)
-    period = f"from {started_at:%d %B %Y, %H:%M %Z}"
+    period = f"{incident.start_label} {started_at:%d %B %Y, %H:%M %Z}"
     if incident.resolved_at:
         resolved_at = timezone.localtime(incident.resolved_at, zone)
         end_format = "%H:%M %Z" if resolved_at.date() == started_at.date() else "%d %B, %H:%M %Z"
         duration = format_duration((incident.resolved_at - incident.started_at).total_seconds())
-        period += f" to {resolved_at:{end_format}}, lasting {duration}"
+        period += f", resolved {resolved_at:{end_format}}, after {duration}"
     location = describe_environments(incident)
-    headline = f"{incident.title} ({incident.severity}; {location}), {period}."
+    headline = f"{incident.title} ({incident.severity}; {location}). {period}."
     return "\n".join(
         [headline, *_describe_releases(incident, zone), *_describe_runs(incident, zone), *_describe_recovery(incident)]
     )
@@ -68,21 +68,20 @@ def _describe_releases(incident: Incident, zone: tzinfo) -> list[str]:
     """Call a release the cause only if a user did. Of any other, state what was observed."""
     if suspects := list_suspects(incident):
         return [f"{_describe_release(incident, release, zone)} It was marked as the cause." for release in suspects]
-    return [_describe_release(incident, release, zone) for release in list_implicated(incident)]
+    return [
+        f"{_describe_release(incident, release, zone)} It failed verification." for release in list_failed(incident)
+    ]
 
 
 def _describe_release(incident: Incident, release: Deployment, zone: tzinfo) -> str:
     go_live = get_go_live(release, incident.started_at)
-    verdict = " It failed verification." if release.has_failed_verification else ""
     if not go_live.is_known:
-        return f"{release.version} was already live in {release.environment} when monitoring began.{verdict}"
+        return f"{release.version} was already live in {release.environment} when monitoring began."
     live_at = timezone.localtime(go_live.at, zone)
     is_same_day = live_at.date() == timezone.localdate(incident.started_at, zone)
     text = describe_go_live(release.version, str(release.environment), go_live)
     text += f" at {live_at:%H:%M %Z}" if is_same_day else f" on {live_at:%d %B at %H:%M %Z}"
-    if seconds := round((incident.started_at - go_live.at).total_seconds()):
-        text += f", {format_duration(abs(seconds))} {'before' if seconds > 0 else 'after'} the incident began"
-    return f"{text}.{verdict}"
+    return f"{text}."
 
 
 def _describe_recovery(incident: Incident) -> list[str]:
@@ -90,8 +89,10 @@ def _describe_recovery(incident: Incident) -> list[str]:
     if recovery.recovered_at is None:
         return ["Resolved before recovery."] if incident.resolved_at else []
     duration = format_duration((recovery.recovered_at - incident.started_at).total_seconds())
+    origin = " from the declaration" if incident.start_source == StartSource.DECLARED else ""
+    objective = format_duration(recovery.objective.total_seconds())
     verdict = "exceeding" if recovery.is_exceeded else "within"
-    return [f"Recovered after {duration}, {verdict} the RTO of {format_duration(recovery.objective.total_seconds())}."]
+    return [f"Recovered after {duration}{origin}, {verdict} the RTO of {objective}."]
 
 
 def _describe_runs(incident: Incident, zone: tzinfo) -> list[str]:

@@ -21,6 +21,7 @@ from rollback_portal.client.terminal import (
 from rollback_portal.distribution import format_command
 
 IMPACTS = ("degraded", "partial_outage", "major_outage")
+START_LABELS = {"measured": "Started", "stated": "Started", "declared": "Declared"}
 
 
 @final
@@ -150,7 +151,8 @@ def edit(portal: PortalClient, args: Namespace) -> Incident:
 def format_period(incident: Incident) -> str:
     """Return the incident with its start and end in local time."""
     end = f", ended {format_time(incident['resolved_at'])}" if incident["resolved_at"] else ""
-    period = f"Started {format_time(incident['started_at'])}{end}."
+    label = START_LABELS.get(incident["start_source"], "Since")
+    period = f"{label} {format_time(incident['started_at'])}{end}."
     headline = sanitise(lookup.format_incident(incident))
     return f"{headline}\n{period}\n{incident['html_url']}"
 

@@ -35,6 +35,7 @@ class Incident(TypedDict):
     environment: str
     environments: list[AffectedEnvironment]
     started_at: str | None
+    start_source: str
     declared_at: str
     resolved_at: str | None
     html_url: str

@@ -90,7 +90,7 @@ def test_finished_run_is_one_row_and_names_its_target(scenario):
     lifecycle.resolve(scenario.incident, by=scenario.rae)
     html = browser.get(scenario.incident.get_absolute_url()).text
     assert "Rolled back to v2.30.4" in html
-    assert "Lasted" in html
+    assert 'data-incident-state="resolved"' in html
 
 
 def test_new_proposal_does_not_hide_a_stopped_run(scenario, stuck_rollback):

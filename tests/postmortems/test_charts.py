@@ -58,5 +58,5 @@ def test_rates_and_missing_values_are_left_out(incident):
 def test_time_to_close_agrees_with_the_summary(incident, ian):
     Incident.objects.update(started_at=incident.resolved_at - timedelta(seconds=189.4))
     incident.refresh_from_db()
-    assert "lasting 3m 9s" in lifecycle.start(incident, by=ian).latest_revision.summary
+    assert "after 3m 9s" in lifecycle.start(incident, by=ian).latest_revision.summary
     assert "| Time to close | 3m 9s |" in render_metrics_table(incident)

@@ -109,11 +109,8 @@ def test_release_is_named_only_as_far_as_the_evidence_or_a_user_singles_it_out(i
 
     fail_verification(Incident.objects.get().environment, ago=300)
     summary, markers = get_summary_and_markers()
-    observation = (
-        f"v9 went live in portal production at {release.deployed_at:%H:%M} UTC, 4m before the incident began. "
-        "It failed verification."
-    )
-    assert (summary.splitlines()[1], markers["v9"]) == (observation, release.deployed_at)
+    observation = f"v9 went live in portal production at {release.deployed_at:%H:%M} UTC."
+    assert (summary.splitlines()[1], markers["v9"]) == (f"{observation} It failed verification.", release.deployed_at)
 
     Incident.objects.update(suspect=release)
     summary, _ = get_summary_and_markers()
@@ -124,6 +121,19 @@ def test_release_is_named_only_as_far_as_the_evidence_or_a_user_singles_it_out(i
         record_event(SUSPECT_CLEARED, incident, by=SYSTEM, incident=incident, version="v9")
     summary, markers = get_summary_and_markers()
     assert ("v9" in summary, "v9" in markers) == (False, False)
+
+
+@pytest.mark.parametrize(("replaced_ago", "is_named"), [(10, False), (8, True)])
+def test_failed_release_is_named_only_if_it_was_live_during_the_incident(incident, release, replaced_ago, is_named):
+    fail_verification(Incident.objects.get().environment, ago=700)
+    create_live_deployment(incident.environment, "v10", minutes_ago=replaced_ago)
+    summary, markers = get_summary_and_markers()
+    assert ("v9" in summary, "v9" in markers) == (is_named, is_named)
+
+
+def test_release_that_failed_after_the_resolution_is_not_named(incident, release):
+    fail_verification(Incident.objects.get().environment)
+    assert "v9" not in get_summary_and_markers()[0]
 
 
 @pytest.mark.parametrize(("is_observed", "text"), [(False, "v9 went live in portal production."), (True, "v9 is live")])

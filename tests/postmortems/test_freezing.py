@@ -127,7 +127,7 @@ def test_new_revision_updates_generated_text_and_keeps_edits(incident, ian, publ
     postmortem = publish()
     assert not staleness.is_out_of_date(postmortem)
     assert postmortem.latest_revision.impact == "Agencies."
-    assert "lasting 9h" in render_both_versions(3)
+    assert "after 9h" in render_both_versions(3)
     assert "| Time to close | 9h" in render_both_versions(3)
     assert render_both_versions(2) == reviewed_text
 

@@ -55,7 +55,7 @@ def test_summary_gives_the_elapsed_time_across_a_clock_change(incident):
     incident.organisation.time_zone = "Europe/Berlin"
     incident.started_at = datetime(2026, 10, 25, 0, 0, tzinfo=UTC)
     incident.resolved_at = datetime(2026, 10, 25, 2, 0, tzinfo=UTC)
-    assert "02:00 CEST to 03:00 CET, lasting 2h" in draft._draft_summary(incident)
+    assert "02:00 CEST, resolved 03:00 CET, after 2h" in draft._draft_summary(incident)
 
 
 def test_external_version_omits_a_whole_url_that_contains_a_client_name(incident, postmortem, ian):

@@ -19,7 +19,7 @@ from apps.detection.alarms.correlation import Candidate, Signal, select_incident
 from apps.detection.models import Alert, IncidentDetection, PageRequest, UserReport
 from apps.incidents import lifecycle
 from apps.incidents.impact import mark_affected_again
-from apps.incidents.models import Incident, IncidentQuerySet
+from apps.incidents.models import Incident, IncidentQuerySet, StartSource
 from apps.timeline.audit_log import SYSTEM, record_event
 
 USER_REPORT_LOOKBACK = timedelta(hours=1)  # user reports this recent are linked to the incident
@@ -127,9 +127,7 @@ def declare_incident(
 ) -> Incident:
     """Declare an incident for a signal, and link the recent user reports. The caller holds the environment's lock."""
     now = database_now()
-    started_at = now
-    if began_at and now - MAX_BACKDATING < began_at < now:
-        started_at = began_at
+    started_at = began_at if began_at and now - MAX_BACKDATING < began_at < now else None
     incident = lifecycle.declare(
         environment.organisation,
         by=SYSTEM,
@@ -141,6 +139,7 @@ def declare_incident(
         externally_visible=externally_visible,
         detected=True,
         started_at=started_at,
+        start_source=StartSource.MEASURED,
     )
     earlier_reports = UserReport.objects.filter(
         environment=environment, incident=None, reported_at__gt=now - USER_REPORT_LOOKBACK

@@ -57,7 +57,7 @@ class Case(ABC):
     def _measure_again(self) -> Confirmation: ...
 
     @abstractmethod
-    def _find_onset(self) -> datetime: ...
+    def _find_onset(self) -> datetime | None: ...
 
     def confirm(self) -> Evidence:
         confirmation = self._measure_again()
@@ -98,8 +98,10 @@ class VerificationCase(Case):
         symptoms = list_symptoms(observation) or [Symptom(PUBLIC_URL_SOURCE, "", SymptomKind.ERRORS)]
         return confirm_symptoms(self.watch.environment, symptoms, observation.finished_at or self.problem.since)
 
-    def _find_onset(self) -> datetime:
-        return find_failure_start(self.watch.environment, database_now())
+    def _find_onset(self) -> datetime | None:
+        now = database_now()
+        started_at = find_failure_start(self.watch.environment, now)
+        return started_at if started_at < now else None
 
 
 @dataclass(frozen=True)

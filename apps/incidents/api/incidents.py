@@ -59,7 +59,9 @@ class NewIncident(rest_api.Body):
     service: str = Field(description="Service slug")
     environment: str = Field(description="Environment name")
     summary: str = Field("", description="Internal details for responders. Never shown to stakeholders.")
-    started_at: rest_api.Timestamp | None = None
+    started_at: rest_api.Timestamp | None = Field(
+        None, description="Defaults to the start of the live release's measured failure, or else to now."
+    )
     resolved_at: rest_api.Timestamp | None = Field(
         None, description="The end time of a past incident, which is created resolved and notifies no one."
     )

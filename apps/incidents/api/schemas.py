@@ -17,7 +17,7 @@ from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.affected import get_affected_names, list_component_marks
 from apps.incidents.impact.recovery import get_recovery
 from apps.incidents.lifecycle.merging import list_merge_suggestions
-from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
+from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident, StartSource
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
 from apps.web.requests import Request
@@ -113,6 +113,7 @@ class PublicIncidentResponse(ResponseSchema):
     component_names: list[str] = Field(description="The names of the affected components.")
     components: list[IncidentComponent]
     started_at: PreciseTimestamp
+    start_source: StartSource = Field(description="Where `started_at` comes from. `declared`: no start is known.")
     declared_at: PreciseTimestamp
     resolved_at: PreciseTimestamp | None
     closed_at: PreciseTimestamp | None

@@ -24,7 +24,7 @@ from apps.incidents.lifecycle.fields import (
     clean_title,
     validate_period,
 )
-from apps.incidents.models import Incident
+from apps.incidents.models import Incident, StartSource
 from apps.incidents.permissions import RULE_FIELDS, may_lead, may_reassess
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event
@@ -108,6 +108,8 @@ def _correct_fields(incident: Incident, fields: Mapping[str, Any], by: Actor) ->
     _validate_changed_times(incident, changed_fields)
     incident.save(update_fields=changed_fields)
     if "started_at" in changed_fields:
+        incident.start_source = StartSource.STATED
+        incident.save(update_fields=["start_source"])
         impact_history.correct_start(incident)
     _record_corrections(incident, old_values, by)
     if "started_at" in changed_fields or "resolved_at" in changed_fields:

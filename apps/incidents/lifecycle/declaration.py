@@ -11,6 +11,7 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import Actor
+from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
 from apps.core.locks import advisory_lock
@@ -19,6 +20,7 @@ from apps.deployments.services import require_active
 from apps.incidents import events
 from apps.incidents.impact import impact_history
 from apps.incidents.impact.affected import mark_affected
+from apps.incidents.impact.breaches import find_measured_start
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.incidents.lifecycle import terms
@@ -31,7 +33,7 @@ from apps.incidents.lifecycle.fields import (
     validate_period,
 )
 from apps.incidents.lifecycle.operations import record_end_time
-from apps.incidents.models import Client, Incident
+from apps.incidents.models import Client, Incident, StartSource
 from apps.incidents.permissions import may_declare
 from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import record_event
@@ -49,6 +51,7 @@ def declare(
     environment: Environment,
     summary: str = "",
     started_at: datetime | None = None,
+    start_source: str = StartSource.STATED,
     resolved_at: datetime | None = None,
     externally_visible: bool = False,
     affected_users_percent: float | None = None,
@@ -62,7 +65,7 @@ def declare(
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
-    - `started_at` defaults to now.
+    - `started_at` comes from `start_source`. It defaults to the start of the present breach, or else to now.
     - `resolved_at` records a past incident: it is created resolved, and no one is notified.
     - `detected` means that monitoring declared it.
     - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
@@ -74,6 +77,9 @@ def declare(
     _validate_service_and_environment(organisation, service, environment)
     if resolved_at and not started_at:
         raise InvalidInputError("Enter the start time of an incident that has already ended.", field="started_at")
+    if started_at is None:
+        started_at = find_measured_start(environment, database_now())
+        start_source = StartSource.MEASURED if started_at else StartSource.DECLARED
     started_at = clean_started_at(started_at)
     resolved_at = clean_resolved_at(resolved_at) if resolved_at else None
     validate_period(started_at, resolved_at)
@@ -88,6 +94,7 @@ def declare(
         summary=clean_summary(summary),
         state=IncidentState.RESOLVED if resolved_at else IncidentState.INVESTIGATING,
         started_at=started_at,
+        start_source=start_source,
         resolved_at=resolved_at,
         rto_minutes=service.rto_minutes if resolved_at else None,
         externally_visible=externally_visible,

@@ -363,6 +363,8 @@ def _update_survivor(preview: MergePreview, *, by: Principal) -> None:
     for incident in incidents:
         past_periods += impact_history.list_past_periods(incident, history_end, becomes_visible=is_either_published)
     _apply_details(preview, by=by)
+    if "started_at" in preview.changes:
+        Incident.objects.filter(pk=preview.survivor.pk).update(start_source=preview.duplicate.start_source)
     _merge_affected(preview, by=by)
     impact_history.save(preview.survivor, past_periods, changed_at=history_end)
 

@@ -8,7 +8,7 @@ from apps.incidents.models.impact import (
     IncidentImpact,
     RetainedAssessment,
 )
-from apps.incidents.models.incidents import Incident, IncidentQuerySet
+from apps.incidents.models.incidents import Incident, IncidentQuerySet, StartSource
 from apps.incidents.models.notes import Attachment, Note
 from apps.incidents.models.search import DocumentKind, SearchDocument
 from apps.incidents.models.severities import URGENT_SEVERITIES, Severity, SeverityDefinition

@@ -28,6 +28,15 @@ from apps.incidents.models.severities import Severity
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
+class StartSource(models.TextChoices):
+    """Where an incident's start time comes from."""
+
+    MEASURED = "measured"  # by the portal or an alert source
+    STATED = "stated"  # by a person
+    DECLARED = "declared"  # only the time of the declaration is known
+    UNKNOWN = "unknown"  # earlier versions did not store it
+
+
 class IncidentQuerySet(models.QuerySet["Incident"]):
     def active(self) -> "IncidentQuerySet":
         """Incidents that are not resolved."""
@@ -127,6 +136,7 @@ class Incident(OrganisationRow):
     summary = models.TextField(blank=True)
     state = models.CharField(max_length=16, default="investigating")
     started_at = models.DateTimeField()
+    start_source = models.CharField(max_length=10, default="unknown", db_default="unknown")  # a StartSource
     declared_at = models.DateTimeField(db_default=Now(), editable=False)  # rules compare it with database time
     resolved_at = models.DateTimeField(null=True)  # when the impact ended; can be entered and corrected
     marked_resolved_at = models.DateTimeField(null=True)  # when someone last resolved it
@@ -163,6 +173,9 @@ class Incident(OrganisationRow):
                 name="incident_state_is_valid",
             ),
             models.CheckConstraint(
+                condition=Q(start_source__in=StartSource.values), name="incident_start_source_is_valid"
+            ),
+            models.CheckConstraint(
                 condition=Q(state="resolved", resolved_at__isnull=False) | ~Q(state="resolved") & Q(resolved_at=None),
                 name="resolved_incidents_have_a_time",
             ),
@@ -181,6 +194,17 @@ class Incident(OrganisationRow):
 
     def __str__(self) -> str:
         return self.title
+
+    @property
+    def has_known_start(self) -> bool:
+        return self.start_source in (StartSource.MEASURED, StartSource.STATED)
+
+    @property
+    def start_label(self) -> str:
+        """The word to put before `started_at`."""
+        if self.has_known_start:
+            return "Started"
+        return "Declared" if self.start_source == StartSource.DECLARED else "Since"
 
     @property
     def rto(self) -> timedelta:

@@ -54,7 +54,9 @@ class DeclareForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 3}),
         help_text="Internal details for responders. Never shown to stakeholders.",
     )
-    started_at = LocalDateTimeField(label="Start time", required=False, help_text="Defaults to now.")
+    started_at = LocalDateTimeField(
+        label="Start time", required=False, help_text="Defaults to the start of a measured failure, or else to now."
+    )
     resolved_at = LocalDateTimeField(
         label="End time",
         required=False,

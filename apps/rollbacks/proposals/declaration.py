@@ -20,7 +20,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
 from apps.health.onset import find_failure_start
 from apps.incidents import lifecycle
-from apps.incidents.models import Incident, Severity
+from apps.incidents.models import Incident, Severity, StartSource
 from apps.rollbacks import events
 from apps.timeline.audit_log import record_event
 
@@ -88,6 +88,7 @@ def declare(unsaved: Incident, *, by: Person, alert: SourceAlert | None = None) 
         service=unsaved.service,
         environment=unsaved.environment,
         started_at=unsaved.started_at,
+        start_source=unsaved.start_source,
         externally_visible=unsaved.externally_visible,
         privacy_at_risk=unsaved.privacy_at_risk,
     )
@@ -107,6 +108,7 @@ def _build_incident(
     now = timezone.now()
     title = alert.title if alert else f"Problem with {primary.service.name}"
     firing_since = alert.began_at if alert and not alert.ended_at else None
+    started_at = min(firing_since or now, find_failure_start(primary, now))  # never in the future
     return Incident(
         organisation=by.organisation,
         number=number,
@@ -114,7 +116,8 @@ def _build_incident(
         severity=get_default_severity(primary).value,
         service=primary.service,
         environment=primary,
-        started_at=min(firing_since or now, find_failure_start(primary, now)),  # never in the future
+        started_at=started_at,
+        start_source=StartSource.MEASURED if started_at < now else StartSource.DECLARED,
         declared_at=now,
         declared_by=by,
     )
