@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 from functools import partial
+from typing import Any
 from uuid import UUID
 
-from django.db.models import FilteredRelation, QuerySet
+from django.db.models import F, FilteredRelation, QuerySet
 
+from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.databases.applied_repairs import AppliedRepair
 from apps.databases.baselines import list_snapshot_ids
@@ -172,7 +175,18 @@ class DatabaseChanges:
 
 def list_databases(environment_id: UUID) -> list[Database]:
     """Return the environment's databases. Of two connections to one database, the last one read represents it."""
-    connections = _fetch_connections(environment_id, slugs=list_catalogue_providers())
+    return group_databases([environment_id]).get(environment_id, [])
+
+
+def group_databases(environment_ids: list[UUID]) -> dict[UUID, list[Database]]:
+    """Like `list_databases`, by environment ID. One query."""
+    connections = defaultdict(list)
+    for row in _fetch_connections(environment_ids, slugs=list_catalogue_providers()):
+        connections[row.used_in].append(row)
+    return {environment_id: _build_databases(rows) for environment_id, rows in connections.items()}
+
+
+def _build_databases(connections: Sequence[Connection]) -> list[Database]:
     sources = {(row.pk, source.hosted_name): source for row in connections if (source := getattr(row, "source", None))}
     databases: dict[str, Database] = {}
     for connection in dict.fromkeys(connections):
@@ -185,9 +199,11 @@ def list_databases(environment_id: UUID) -> list[Database]:
 
 
 @compiled_query
-def _fetch_connections(environment_id: UUID, *, slugs: tuple[str, ...]) -> QuerySet[Connection]:
+def _fetch_connections(environment_ids: list[UUID], *, slugs: tuple[str, ...]) -> QuerySet[Any]:
+    bindings = filter_bindings(slugs).filter(match_ids("environment", environment_ids))
     return (
-        Connection.objects.filter(uses__in=filter_bindings(slugs).filter(environment=environment_id))  # type: ignore[misc]
+        Connection.objects.filter(uses__in=bindings)  # type: ignore[misc]
+        .annotate(used_in=F("uses__environment"))
         .annotate(source=FilteredRelation("schema_sources"))  # one row for each source, which saves a query
         .select_related("runner", "source")  # django-stubs does not know filtered relations
         .order_by("uses__role")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -9,7 +10,7 @@ from operator import attrgetter
 from typing import Any
 from uuid import UUID
 
-from apps.databases.evidence import list_databases
+from apps.databases.evidence import group_databases
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 
 MAX_RECENT_CHANGES = 20  # per connection
@@ -30,21 +31,29 @@ class ObservedChange:
 
 def list_observed_changes(environment_id: UUID, since: datetime, until: datetime) -> list[ObservedChange]:
     """Return the schema changes that may have happened in the period, oldest first. One query."""
-    changes = [
-        ObservedChange(
-            database.name,
-            datetime.fromisoformat(record["previous_read_at"]),
-            datetime.fromisoformat(record["observed_at"]),
-            record["names"],
-            record["object_count"],
-            record["may_break"],
-        )
-        for database in list_databases(environment_id)
-        if database.source and database.snapshot_id
-        for record in database.source.recent_changes
-    ]
-    in_period = [change for change in changes if change.observed_at >= since and change.previous_read_at <= until]
-    return sorted(in_period, key=attrgetter("observed_at"))
+    changes = group_observed_changes([environment_id])[environment_id]
+    return [change for change in changes if change.observed_at >= since and change.previous_read_at <= until]
+
+
+def group_observed_changes(environment_ids: list[UUID]) -> dict[UUID, list[ObservedChange]]:
+    """Return each environment's stored schema changes, oldest first. One query."""
+    changes_by_environment: dict[UUID, list[ObservedChange]] = defaultdict(list)
+    for environment_id, databases in group_databases(environment_ids).items():
+        changes = [
+            ObservedChange(
+                database.name,
+                datetime.fromisoformat(record["previous_read_at"]),
+                datetime.fromisoformat(record["observed_at"]),
+                record["names"],
+                record["object_count"],
+                record["may_break"],
+            )
+            for database in databases
+            if database.source and database.snapshot_id
+            for record in database.source.recent_changes
+        ]
+        changes_by_environment[environment_id] = sorted(changes, key=attrgetter("observed_at"))
+    return changes_by_environment
 
 
 def append_change(

@@ -9,7 +9,7 @@ from apps.incidents.causes.failures import (
     is_named_for_present_failure,
 )
 from apps.incidents.causes.ranking import rank_suspects
-from apps.incidents.causes.release_evidence import get_causes, list_impacts, select_impact_end
+from apps.incidents.causes.release_evidence import get_causes, list_impacts, select_impact_end, select_naming_time
 from apps.incidents.causes.suspects import (
     LIVE,
     MAX_SUSPECT_AGE,

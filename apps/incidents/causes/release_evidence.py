@@ -28,13 +28,13 @@ def get_causes() -> QuerySet[Any]:
         cause_number=Coalesce("merged_into__number", "number"),
         cause_service=Coalesce("merged_into__service", "service"),
         cause_environment=Coalesce("merged_into__environment", "environment"),
-        named_at=_select_naming_time(),  # when the release was last blamed
+        named_at=select_naming_time(),  # when the release was last blamed
     )
 
 
 def get_naming_time(incident: Incident) -> datetime:
     """Return when a user named the incident's cause."""
-    named_at: datetime = Incident.objects.values_list(_select_naming_time(), flat=True).get(pk=incident.pk)
+    named_at: datetime = Incident.objects.values_list(select_naming_time(), flat=True).get(pk=incident.pk)
     return named_at
 
 
@@ -43,7 +43,7 @@ def list_withdrawn_duplicates(incident: Incident) -> list[int]:
     return list(incident.duplicates.filter(_match_overruled_duplicate()).values_list("number", flat=True))
 
 
-def _select_naming_time() -> Coalesce:
+def select_naming_time() -> Coalesce:
     """Return an Incident annotation for when a release was last blamed for it, defaulting to its declaration time."""
     suspect_events = Event.objects.filter(incident=OuterRef("pk"), kind=events.SUSPECTED.name)
     suspect_events = suspect_events.alias(at=corrected_time()).order_by("-at")

@@ -12,7 +12,11 @@ from apps.rollbacks.diagnosis.codes import Reason
 from apps.rollbacks.diagnosis.facts import Facts, Preloaded
 from apps.rollbacks.diagnosis.failure_summary import FailureSummary, summarize_failure
 from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
+from apps.rollbacks.diagnosis.reports import load_reports
+from apps.rollbacks.diagnosis.statements import NextStep, Rule, StateReport
 from apps.rollbacks.planning import RecentChanges, SuggestedAction, Suggestion
+from apps.rollbacks.planning.recent_changes import suggest_for_changes
+from apps.rollbacks.planning.schema_changes import format_names
 
 # What a plan stores if the advice is against a rollback for a reason that the changes alone do not show.
 STORED_ACTIONS = {
@@ -26,6 +30,27 @@ STORED_ACTIONS = {
 
 class Diagnosis(Facts):
     """The facts, and the advice that follows from them. All of it is internal information."""
+
+    @cached_property
+    def report(self) -> StateReport:
+        """The report of `load_reports`, with the way to revert or fix a faulty release."""
+        report = load_reports([self.environment], self.incident)[self.environment.pk]
+        if report.next_step is None or report.next_step.rule is not Rule.FAULTY_RELEASE:
+            return report
+        return replace(report, next_step=self._select_remedy(report.next_step))
+
+    def _select_remedy(self, step: NextStep) -> NextStep:
+        """Revert what the release changed or, without a fitting target, roll forward."""
+        suggestion = suggest_for_changes(self.environment, self.failure)
+        if suggestion.flags and not self.are_flags_off:
+            title = f"Turn off {format_names(suggestion.flags)}"
+            return replace(step, advice=Advice.TURN_OFF_FLAGS, title=title, flags=tuple(suggestion.flags))
+        rollback = None if suggestion.flags else self.choice.recommended
+        if rollback is None:
+            return replace(step, advice=Advice.DEPLOY_FIX, title="Deploy a fix")
+        if rollback.target.restores_configuration:
+            return replace(step, advice=Advice.RESTORE_CONFIGURATION, title="Restore the previous configuration")
+        return replace(step, advice=Advice.ROLL_BACK, title=f"Roll back to {rollback.target.deployment.version}")
 
     @cached_property
     def recommendation(self) -> Recommendation | None:

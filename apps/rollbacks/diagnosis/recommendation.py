@@ -29,6 +29,9 @@ class Advice(StrEnum):
     REVIEW_RISKS = "review_risks"  # the target does not fit how the server is set up
     ROLL_BACK = "roll_back"
     NO_TARGET = "no_target"
+    RESOLVE = "monitor"
+    TURN_OFF_FLAGS = "follow_suggestion"
+    REVERT_OR_FIX = "revert_or_fix"  # only in lists, which choose no target
 
 
 TITLES = {

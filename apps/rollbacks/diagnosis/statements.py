@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from enum import Enum, auto
 from uuid import UUID
 
 from apps.rollbacks.diagnosis.recommendation import Advice
@@ -30,14 +31,31 @@ class ActionTaken:
     run_id: UUID | None = None
 
 
+class Rule(Enum):
+    """The rows of the table of next steps that have a step."""
+
+    OPEN_RUN = auto()
+    WORSE_RUN = auto()
+    FAULTY_RELEASE = auto()
+    RECOVERED = auto()
+    AWAITING_FIX = auto()
+
+
 @dataclass(frozen=True)
 class NextStep:
-    """The one recommendation, with the observation that justifies it."""
+    """The one recommendation, with the observation that justifies it. Every reader gets the same rule and evidence."""
 
+    rule: Rule
     advice: Advice
     title: str
     evidence: Observation
     run_id: UUID | None = None
+    flags: Sequence[str] = ()  # to turn off
+
+    @property
+    def text(self) -> str:
+        """The evidence and the step, for a reader who is shown no panel."""
+        return f"{self.evidence.text} {self.title}."
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from operator import attrgetter
-from uuid import UUID
 
 from apps.core.clock import database_now
 from apps.databases.baselines import POST_DEPLOY_WINDOW
@@ -27,7 +26,8 @@ from apps.incidents.causes import (
 from apps.releases.dependencies import DependencyFailure, list_failures
 from apps.releases.tracking import DeploymentChange, compare_deployments
 from apps.rollbacks import events
-from apps.rollbacks.models import Finding, StoredChange, StoredRecentChanges
+from apps.rollbacks.models import Finding, StoredRecentChanges
+from apps.rollbacks.planning.changes import MAX_CHANGE_AGE, MAX_CHANGES_PER_SOURCE, Change, ChangeKind
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import assess_live_release
 from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle, get_selected_release_id
@@ -37,19 +37,7 @@ from apps.timeline.models import Event
 
 SUGGESTION_FINDING_CODE = "suggested_action"
 NO_CHANGE_REASON = "No change of code or configuration is known."
-MAX_CHANGE_AGE = timedelta(days=1)  # older changes are listed only if they are suspected
-MAX_CHANGES_PER_SOURCE = 3
 RECOVERY_PERIOD = timedelta(minutes=10)  # errors and metrics outlast a dependency's outage
-
-
-class ChangeKind(StrEnum):
-    CODE = "code"
-    CONFIGURATION = "configuration"
-    SCHEMA = "schema"
-    FLAGS = "flags"
-    DEPENDENCY = "dependency"
-    DATA = "data"
-    OTHER = "other"
 
 
 class SuggestedAction(StrEnum):
@@ -86,24 +74,6 @@ OTHER_REMEDIES = (
     SuggestedAction.TURN_OFF_FLAGS,
     *RELEASE_REMEDIES,
 )
-
-
-@dataclass(frozen=True)
-class Change:
-    kind: ChangeKind
-    at: datetime
-    text: str
-    run_url: str = ""  # if the portal made the change
-    run_reference: str = ""
-    restorable_run_id: UUID | None = None  # if the run's flags can be turned back on
-    restored_deployment_id: UUID | None = None  # if a deployment went live again
-
-    def serialize(self) -> StoredChange:
-        stored = StoredChange(kind=self.kind, at=self.at.isoformat(), text=self.text)
-        if self.run_url:
-            stored["run_url"] = self.run_url
-            stored["run_reference"] = self.run_reference
-        return stored
 
 
 @dataclass(frozen=True)

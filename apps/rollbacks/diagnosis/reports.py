@@ -1,0 +1,65 @@
+"""Builds the `StateReport` of environments."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from uuid import UUID
+
+from django.utils import timezone
+
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
+from apps.rollbacks.diagnosis.actions import describe_action
+from apps.rollbacks.diagnosis.state import State, load_states
+from apps.rollbacks.diagnosis.statements import Observation, StateReport
+from apps.rollbacks.diagnosis.table import observe, select_next_step
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.changes import Change, load_changes
+from apps.timeline.clock_state import adjust_time
+
+
+def load_reports(environments: Iterable[Environment], incident: Incident | None = None) -> dict[UUID, StateReport]:
+    """Return each environment's report, by ID, with the same number of queries for any number of them.
+
+    It chooses no target, so a faulty release's step is `Advice.REVERT_OR_FIX`. `diagnose` says which of the two.
+    """
+    states = load_states(list(environments), incident).values()
+    starts = {state.environment: state.failure_started_at or timezone.now() for state in states}
+    changes = load_changes(starts)
+    return {state.environment.pk: _build_report(state, changes[state.environment.pk]) for state in states}
+
+
+def _build_report(state: State, changes: Sequence[Change]) -> StateReport:
+    step = select_next_step(state)
+    runs = [
+        run
+        for run in reversed(state.approved_runs)
+        if _is_response(run, state) or (step is not None and step.run_id == run.pk)
+    ]
+    actions = {run: action for run in runs if (action := describe_action(run))}
+    return StateReport(
+        observed=tuple(observe(condition) for condition in state.conditions),
+        changed=tuple(
+            Observation(change.at, change.text)
+            for change in changes
+            if not any(_has_made(run, change) for run in actions)
+        ),
+        done=tuple(actions.values()),
+        next_step=step,
+    )
+
+
+def _is_response(run: Rollback, state: State) -> bool:
+    if any(run.incident_id == row.incident.pk for row in state.incidents):
+        return True
+    return _is_before(state.failure_started_at, run.finished_at or timezone.now())
+
+
+def _has_made(run: Rollback, change: Change) -> bool:
+    """Return whether the change is the run's own switch, which its action states."""
+    return change.restored_deployment_id == run.target_id and _is_before(run.approved_at, change.at)
+
+
+def _is_before(first: datetime | None, second: datetime) -> bool:
+    return first is not None and adjust_time(first) <= adjust_time(second)

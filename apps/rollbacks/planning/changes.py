@@ -1,0 +1,136 @@
+"""What changed in environments around a failure. It names no cause, and calls no provider."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+from operator import attrgetter
+from uuid import UUID
+
+from django.db.models import F, Window
+from django.db.models.functions import RowNumber
+
+from apps.core.array_lookups import match_ids
+from apps.databases.observed_changes import ObservedChange, group_observed_changes
+from apps.deployments.models import Deployment, Environment, LivePeriod
+from apps.releases.identity import has_same_build
+from apps.releases.tracking.variable_snapshots import has_other_configuration
+from apps.rollbacks.models import StoredChange
+from apps.rollbacks.planning.schema_changes import format_names
+
+MAX_CHANGE_AGE = timedelta(days=1)  # the release that was live when the failure began is listed however old it is
+MAX_CHANGES_PER_SOURCE = 3
+MAX_PERIODS = 12
+
+
+class ChangeKind(StrEnum):
+    CODE = "code"
+    CONFIGURATION = "configuration"
+    SCHEMA = "schema"
+    FLAGS = "flags"
+    DEPENDENCY = "dependency"
+    DATA = "data"
+    OTHER = "other"
+
+
+@dataclass(frozen=True)
+class Change:
+    kind: ChangeKind
+    at: datetime
+    text: str
+    run_url: str = ""  # if the portal made the change
+    run_reference: str = ""
+    restorable_run_id: UUID | None = None  # if the run's flags can be turned back on
+    restored_deployment_id: UUID | None = None  # if a deployment went live again
+
+    def serialize(self) -> StoredChange:
+        stored = StoredChange(kind=self.kind, at=self.at.isoformat(), text=self.text)
+        if self.run_url:
+            stored["run_url"] = self.run_url
+            stored["run_reference"] = self.run_reference
+        return stored
+
+
+def load_changes(
+    failure_starts: Mapping[Environment, datetime], until: datetime | None = None
+) -> dict[UUID, list[Change]]:
+    """Return each environment's changes since a day before its failure began, oldest first. Two queries."""
+    environment_ids = [environment.pk for environment in failure_starts]
+    periods, schema_changes = _group_periods(environment_ids, until), group_observed_changes(environment_ids)
+    changes_by_environment = {}
+    for environment, started_at in failure_starts.items():
+        changes = list(_iter_release_changes(periods[environment.pk], started_at))
+        if until is None and environment.desired and environment.desired_id != environment.live_id:
+            changes += _iter_rollout_changes(environment.desired)
+        recent = [
+            row
+            for row in schema_changes[environment.pk]
+            if row.observed_at >= started_at - MAX_CHANGE_AGE and (until is None or row.previous_read_at <= until)
+        ]
+        changes += map(_describe_schema_change, recent[-MAX_CHANGES_PER_SOURCE:])
+        changes_by_environment[environment.pk] = sorted(changes, key=attrgetter("at"))
+    return changes_by_environment
+
+
+def _group_periods(environment_ids: list[UUID], until: datetime | None) -> dict[UUID, list[LivePeriod]]:
+    periods = LivePeriod.objects.filter(match_ids("environment", environment_ids))
+    if until:
+        periods = periods.filter(started_at__lte=until)
+    position = Window(RowNumber(), partition_by="environment", order_by=F("started_at").desc())
+    latest = periods.annotate(position=position).filter(position__lte=MAX_PERIODS)
+    by_environment = defaultdict(list)
+    for period in latest.select_related("deployment").defer("assets").order_by("started_at"):
+        by_environment[period.environment_id].append(period)
+    return by_environment
+
+
+def _iter_release_changes(periods: Sequence[LivePeriod], started_at: datetime) -> Iterator[Change]:
+    before = [period for period in periods if period.started_at <= started_at]
+    recent = [period for period in before if period.started_at >= started_at - MAX_CHANGE_AGE] or before[-1:]
+    later = [period for period in periods if period.started_at > started_at]
+    listed = [*recent[-MAX_CHANGES_PER_SOURCE:], *later[-MAX_CHANGES_PER_SOURCE:]]
+    for index, period in enumerate(periods):
+        if period in listed:
+            yield from _iter_period_changes(period, periods[:index])
+
+
+def _iter_period_changes(period: LivePeriod, earlier: Sequence[LivePeriod]) -> Iterator[Change]:
+    deployment, at = period.deployment, period.started_at
+    version, previous = deployment.version, earlier[-1].deployment if earlier else None
+    if any(row.deployment_id == deployment.pk for row in earlier):
+        yield Change(ChangeKind.CODE, at, f"{version} went live again.", restored_deployment_id=deployment.pk)
+        return
+    is_new_build = previous is None or not has_same_build(previous, deployment)
+    names = deployment.changed_variables
+    is_reconfigured = names or (previous is not None and has_other_configuration(previous, deployment))
+    if deployment.already_live_at:
+        yield Change(ChangeKind.CODE, deployment.already_live_at, f"{version} was already live when monitoring began.")
+    elif is_new_build:
+        yield Change(ChangeKind.CODE, at, f"{version} went live.")
+    elif not is_reconfigured:
+        yield Change(ChangeKind.CODE, at, f"{version} was deployed again.")
+    if is_reconfigured:
+        yield Change(ChangeKind.CONFIGURATION, at, f"{format_names(names) if names else 'The configuration'} changed.")
+    if deployment.migrations and is_new_build:
+        migrations = format_names([migration["id"] for migration in deployment.migrations])
+        yield Change(ChangeKind.SCHEMA, at, f"{version} was registered with {migrations}.")
+    if flags := list_new_flags(deployment, previous):
+        yield Change(ChangeKind.FLAGS, at, f"{version} added {format_names(flags)}.")
+
+
+def _iter_rollout_changes(incoming: Deployment) -> Iterator[Change]:
+    if incoming.served_at is None:  # an earlier release's rollout has no time of its own
+        yield Change(ChangeKind.CODE, incoming.deployed_at, f"The rollout of {incoming.version} began.")
+
+
+def _describe_schema_change(change: ObservedChange) -> Change:
+    other_count = change.object_count - 1
+    names = f"{change.names[0]} and {other_count} more" if other_count else change.names[0]
+    return Change(ChangeKind.SCHEMA, change.observed_at, f"The schema changed: {names}.")
+
+
+def list_new_flags(deployment: Deployment, previous: Deployment | None) -> list[str]:
+    return [flag for flag in deployment.flags if previous is None or flag not in previous.flags]

@@ -1,0 +1,199 @@
+"""The table of next steps, in both directions: no step without evidence, and none missing with it."""
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+
+from apps.deployments.models import Deployment, Environment
+from apps.health.conditions import Sighting, record_conditions
+from apps.health.models import Condition
+from apps.incidents import lifecycle
+from apps.incidents.impact import add_environments
+from apps.incidents.impact.recovery import record_recoveries
+from apps.incidents.models import Incident
+from apps.rollbacks.diagnosis import Advice, diagnose, load_reports
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
+from tests.deployments.factories import EnvironmentFactory
+from tests.health.support.evidence import deploy, record_rounds, seconds_ago
+from tests.incidents.factories import create_live_deployment
+from tests.incidents.support.suspects import start_story
+
+pytestmark = pytest.mark.core
+
+HELPED = {"verdict": "better", "reason": "The errors stopped.", "paths": [], "has_ended": False, "is_repaired": False}
+WORSE = HELPED | {"verdict": "worse"}
+
+
+@pytest.fixture
+def story(environment, monkeypatch):
+    """v2 replaced the known-good v1 an hour ago, and a P2 incident is open."""
+    monkeypatch.setattr("apps.rollbacks.diagnosis.table.describe_condition", lambda row: f"{row.kind} fails.")
+    create_live_deployment(environment, "v0", 60 * 24 * 901, good=True)
+    story = start_story(environment)
+    story.history.revision("back-again")
+    Deployment.objects.filter(version="v1").update(good=True, verification_state="verified")
+    Incident.objects.update(severity="P2")
+    story.reload()
+    return story
+
+
+def open_condition(environment, kind, ago=3000):
+    record_conditions(environment, kind, [Sighting("/", seconds_ago(ago))], seconds_ago(0))
+
+
+def read_report(story):
+    """Return the panel's report, after checking that a list and the incident have the same one."""
+    report = diagnose(Environment.objects.get(pk=story.environment.pk)).report
+    listed = load_reports(Environment.objects.all())[story.environment.pk]
+    of_incident = diagnose(Environment.objects.get(pk=story.environment.pk), story.reload()).report
+    for other in (listed, of_incident):
+        assert (other.observed, other.changed, other.done) == (report.observed, report.changed, report.done)
+        assert summarise(other.next_step) == summarise(report.next_step)
+    return report
+
+
+def summarise(step):
+    return step and (step.rule, step.evidence, step.run_id)
+
+
+def read_title(story):
+    step = read_report(story).next_step
+    return step and step.title
+
+
+def test_outage_and_incident_are_no_evidence_against_a_release(story):
+    for kind in ("checks", "connection", "process", "alert"):
+        open_condition(story.environment, kind)
+    report = read_report(story)
+    assert (len(report.observed), report.changed[-1].text, report.next_step) == (4, "v2 went live.", None)
+
+
+@pytest.mark.parametrize("kind", ["verification", "smoke_test", "trigger"])
+def test_fault_of_the_live_release_is_rolled_back_unless_a_dependency_fails(story, kind):
+    open_condition(story.environment, kind)
+    step = read_report(story).next_step
+    assert (step.advice, step.title, step.evidence.text) == (Advice.ROLL_BACK, "Roll back to v1", f"{kind} fails.")
+
+    open_condition(story.environment, "certificate" if kind == "trigger" else "dependency")
+    assert read_title(story) is None
+
+
+def test_trigger_that_was_met_before_the_release_is_no_evidence_against_it(story):
+    open_condition(story.environment, "trigger", ago=4000)
+    assert read_title(story) is None
+
+
+def test_marks_of_people_are_evidence(story):
+    lifecycle.identify(story.incident, by=SYSTEM, suspect=story.get("v2"))
+    assert read_report(story).next_step.text == "v2 was identified as the cause. Roll back to v1."
+
+    Incident.objects.update(suspect=None)
+    Deployment.objects.filter(version="v2").update(good=False)
+    assert read_report(story).next_step.text == "v2 was marked as known bad. Roll back to v1."
+
+
+def test_urgent_report_is_evidence_only_soon_after_a_release(story):
+    Incident.objects.update(severity="P1")
+    assert read_title(story) == "Roll back to v1"
+    Incident.objects.update(detected=True)
+    assert read_title(story) is None
+    Incident.objects.update(privacy_at_risk=True)
+    assert read_title(story) == "Roll back to v1"
+    Environment.objects.update(live_since=seconds_ago(2 * 86400))
+    assert read_title(story) is None
+
+
+def test_report_is_no_evidence_against_a_later_release(story):
+    Incident.objects.update(severity="P0")
+    story.deploy("v3", ago=1000)
+    assert read_title(story) is None
+
+
+def test_evidence_does_not_describe_an_incident_of_another_environment(story):
+    other = EnvironmentFactory(service=story.environment.service, name="eu")
+    deploy(other, "v2", ago=3600)
+    add_environments(story.incident, [other], by=SYSTEM)
+    Incident.objects.update(severity="P0", privacy_at_risk=True)
+    step = load_reports(Environment.objects.all())[other.pk].next_step
+    assert step.evidence.text == "A serious problem was reported within a day of v2 going live."
+
+
+def test_without_a_fitting_target_the_step_is_a_fix(story):
+    Deployment.objects.filter(version__in=["v0", "v1"]).update(good=False)
+    open_condition(story.environment, "verification")
+    assert read_title(story) == "Deploy a fix"
+
+
+def test_stuck_rollout_is_rolled_back_to_the_release_that_serves(story):
+    story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
+    story.register("v3", ago=700)
+    story.report_rollout("v1", "v3", "The image cannot be pulled.")
+    open_condition(story.environment, "rollout", ago=100)
+    record_recoveries()
+    assert read_title(story) == "Roll back to v1"
+
+
+def test_rollback_that_helped_is_followed_by_resolving_and_then_by_the_fix(story):
+    open_condition(story.environment, "checks", ago=3590)
+    run = story.roll_back("v2", "v1", ago=3400)
+    Deployment.objects.filter(version="v2").update(rolled_back_by=run.reference, rolled_back_for_incident=True)
+    assert read_title(story) is None
+
+    Condition.objects.update(until=seconds_ago(3300))
+    report = read_report(story)
+    assert (report.next_step.title, [action.run_id for action in report.done]) == ("Resolve the incident", [run.pk])
+    assert "v1 went live again." not in [change.text for change in report.changed]
+
+    lifecycle.resolve(story.incident, by=SYSTEM, anyway=True)
+    assert read_title(story) == "Deploy the fix"
+    story.deploy("v3", ago=10)
+    assert read_title(story) is None
+
+
+def test_restored_release_is_rolled_back_only_if_a_person_blames_it(story):
+    story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
+    open_condition(story.environment, "trigger", ago=100)
+    assert read_title(story) is None
+
+    lifecycle.identify(story.reload(), by=SYSTEM, suspect=story.get("v1"))
+    assert read_title(story) == "Roll back to v0"
+
+
+def test_open_run_comes_first_except_the_one_that_made_things_worse(story):
+    run = story.roll_back("v2", "v1", ago=3400)
+    open_condition(story.environment, "checks")
+    open_condition(story.environment, "dependency")
+    Rollback.objects.update(state="needs_operator", finished_at=None)
+    assert read_title(story) == f"Open {run.reference}"
+
+    Rollback.objects.update(stored_outcome=WORSE)
+    assert read_report(story).next_step.evidence.text == f"{run.reference} made things worse."
+
+
+def test_undo_claims_no_fault_in_a_release_that_never_failed(story):
+    run = story.roll_back("v2", "v1", ago=3400, stored_outcome=WORSE | {"has_ended": True})
+    Deployment.objects.filter(version="v2").update(rolled_back_by=run.reference)
+    story.roll_back("v1", "v2", ago=3000, undoes_id=run.pk, stored_outcome=HELPED)
+    record_rounds(story.environment, "." * 5)
+    assert read_title(story) is None
+
+    Deployment.objects.filter(version="v2").update(verification_state="failed")
+    assert read_title(story) == "Deploy a fix"
+
+
+def test_reports_take_the_same_number_of_queries_for_any_number_of_environments(story):
+    def count_queries():
+        environments = list(Environment.objects.all())
+        with CaptureQueriesContext(connection) as queries:
+            assert all(report.next_step for report in load_reports(environments).values())
+        return len(queries)
+
+    open_condition(story.environment, "verification")
+    count = count_queries()
+    for index in range(3):
+        other = EnvironmentFactory(service=story.environment.service, name=f"region-{index}")
+        deploy(other, "v2", ago=3600)
+        add_environments(story.incident, [other], by=SYSTEM)
+        open_condition(other, "verification")
+    assert count_queries() == count
