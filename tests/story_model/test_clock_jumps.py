@@ -18,6 +18,7 @@ from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.detection.failed_releases.failed_verifications import find_live_failure
+from apps.health.conditions import list_conditions
 from apps.health.models import ProbeRound
 from apps.health.samples.readings import get_readings, load_recent_rounds
 from apps.portal.database import retention
@@ -38,6 +39,7 @@ from apps.timeline.models import Event
 from tests import db_cleanup
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.health.support.rounds import save_round
 from tests.story_model.clock import START
 
 pytestmark = pytest.mark.slow
@@ -90,8 +92,7 @@ def list_jump_hours():
 
 
 def add_round(environment, *, failures=0):
-    fields = {"organisation": environment.organisation, "environment": environment, "at": database_now()}
-    return ProbeRound.objects.create(requests=1, failures=failures, **fields)
+    return save_round(environment, at=database_now(), requests=1, failures=failures)
 
 
 def read_recorded_times():
@@ -287,3 +288,20 @@ def test_only_batch_handlers_get_stored_times(clock, environment, monkeypatch, r
     consumers.consume_events()
 
     assert [(get_age_minutes(row.occurred_at), get_age_minutes(row.recorded_at)) for row in received] == [(age, age)]
+
+
+def test_conditions_keep_their_age_and_can_end_after_the_clock_is_set_back(clock, environment):
+    DeploymentFactory(environment=environment, version="v1")
+    for failures in [1] * 3 + [0] * 30 + [1] * 3:
+        clock.sleep(10)
+        add_round(environment, failures=failures)
+    jump(clock, -ERROR)
+
+    [condition] = list_conditions([environment.pk], database_now() - timedelta(minutes=1))[environment.pk]
+    assert condition.is_open
+    assert get_age_minutes(condition.since) == 0
+
+    for _ in range(7):
+        clock.sleep(10)
+        add_round(environment)
+    assert environment.conditions.get(pk=condition.pk).has_recovered

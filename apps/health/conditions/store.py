@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from operator import attrgetter
 from typing import Any
 from uuid import UUID
 
@@ -53,12 +54,14 @@ def record_conditions(
 
 def open_condition(environment: Environment, kind: ConditionKind, subject: str, since: datetime) -> Condition:
     """Return an unsaved condition in the live period that includes `since`."""
+    periods = environment.live_periods.order_by("started_at")
+    is_live = environment.live_since is not None and since >= environment.live_since
     return Condition(
         organisation_id=environment.organisation_id,
         environment=environment,
         kind=kind,
         subject=subject,
-        live_period=environment.live_periods.filter(started_at__lte=since).order_by("started_at").last(),
+        live_period=(periods.filter(ended_at=None) if is_live else periods.filter(started_at__lte=since)).last(),
         since=since,
         last_seen_at=since,
     )
@@ -77,12 +80,14 @@ def list_open_conditions(environment_ids: Collection[UUID]) -> dict[UUID, list[C
 
 def list_conditions(environment_ids: Collection[UUID], since: datetime) -> dict[UUID, list[Condition]]:
     """Return each environment's conditions that are open or ended after `since`, oldest first. One query."""
-    return _group(_fetch_overlapping(list(environment_ids), since))
+    # The query sees stored times, which differ from the loaded ones after the clock was set back.
+    conditions = _fetch_overlapping(list(environment_ids), since)
+    return _group(row for row in conditions if row.until is None or row.until > since)
 
 
 def _group(conditions: Iterable[Condition]) -> dict[UUID, list[Condition]]:
     by_environment: dict[UUID, list[Condition]] = defaultdict(list)
-    for condition in conditions:
+    for condition in sorted(conditions, key=attrgetter("since")):
         by_environment[condition.environment_id].append(condition)
     return by_environment
 

@@ -14,7 +14,7 @@ from django.conf import settings
 from django.contrib.sessions.models import Session
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection
-from django.db.models import Model, QuerySet
+from django.db.models import Exists, Model, OuterRef, QuerySet
 
 from apps.accounts.models import IdempotentResponse
 from apps.chat.models import LiveMessageKind
@@ -23,7 +23,8 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import RegistryImage
 from apps.detection.alerts import alert_storage
-from apps.health.models import VerificationSample
+from apps.health.models import Condition, VerificationSample
+from apps.incidents.models import Incident
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
 from apps.portal.database.upgrade_period import UpgradePeriod, get_upgrade_period
@@ -146,6 +147,14 @@ def _delete_verification_samples(before: datetime) -> int:
     return _delete_batch(VerificationSample.objects.filter(measured_at__lt=before, observation__finished_at__lt=before))
 
 
+def _delete_conditions(before: datetime) -> int:
+    """Delete ended conditions, unless an open incident may still read its recovery from them."""
+    incidents = Incident.objects.active().filter(
+        organisation=OuterRef("organisation"), started_at__lte=OuterRef("until")
+    )
+    return _delete_batch(Condition.objects.filter(~Exists(incidents), until__lt=before))
+
+
 def _clear_notification_text(before: datetime) -> int:
     """Clear the text of finished notifications. Their rows stay, because they prevent duplicates."""
     batch = _get_clearable_notifications(before).values("pk")[:DELETE_BATCH_SIZE]
@@ -191,6 +200,7 @@ RETENTION_RULES: Mapping[str, RetentionRule] = {
     "incident-alerts": RetentionRule(400, _delete_incident_alerts, min_days=7),  # after the incident ends
     "probes": RetentionRule(8, _delete_probe_rounds, min_days=1),  # baselines span up to a week
     "verification-samples": RetentionRule(90, _delete_verification_samples, min_days=1),  # verdicts are kept
+    "conditions": RetentionRule(400, _delete_conditions, min_days=7),  # after they end
     "row-counts": RetentionRule(30, _by_age(RowCount, "counted_at"), min_days=1),  # counts from before a release
     "image-lookups": RetentionRule(30, _by_age(RegistryImage, "checked_at"), min_days=1),  # after the last check
     "log-lines": RetentionRule(400, _by_age(LogLine, "rollback__finished_at")),  # after the rollback ends
