@@ -11,10 +11,12 @@ from apps.deployments.services import archive_environment, change_environment
 from apps.health.conditions import CheckFigures, describe_condition, is_current, list_routine_rounds
 from apps.health.models import ProbeRound
 from apps.health.period_boundaries import start_maintenance
+from apps.portal.database.retention import RETENTION_RULES
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.health.support.evidence import deploy, record_rounds, report_worker, seconds_ago
 from tests.health.support.rounds import save_round
+from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.django_db
 
@@ -42,14 +44,16 @@ def test_failing_path_has_one_condition_from_its_first_failure(environment):
     assert (condition.kind, condition.subject, condition.until) == ("checks", "/login", None)
     assert (condition.since, condition.last_seen_at) == (rounds[2].at, rounds[-1].at)
     assert condition.live_period.deployment == environment.live
-    assert CheckFigures.from_condition(condition) == CheckFigures(500, requests=6, failures=4, is_repeated=True)
-    assert describe_condition(condition) == "`/login` returns 500. 66.7% of its checks fail."
+    assert CheckFigures.from_condition(condition) == CheckFigures(500, requests=4, failures=4, is_repeated=True)
+    assert describe_condition(condition) == "`/login` returns 500. 100% of checks fail."
 
 
 def test_one_failed_round_is_not_repeated(environment):
     record_rounds(environment, "..x")
 
-    assert not CheckFigures.from_condition(environment.conditions.get()).is_repeated
+    condition = environment.conditions.get()
+    assert not CheckFigures.from_condition(condition).is_repeated
+    assert describe_condition(condition) == "`/login` returned 500. 1 check failed."
 
 
 def test_recovery_needs_a_clean_minute_and_is_dated_at_its_first_round(environment):
@@ -71,7 +75,7 @@ def test_silence_is_no_recovery(environment):
     assert condition.is_open
     assert is_current(condition, environment, seconds_ago(590))
     assert not is_current(condition, environment, timezone.now())
-    assert describe_condition(condition, is_current=False) == "`/login` returned 500. 100% of its checks failed."
+    assert describe_condition(condition, is_current=False) == "`/login` returned 500. 100% of checks failed."
 
 
 def test_new_release_ends_nothing_until_it_has_passed(environment):
@@ -188,3 +192,15 @@ def test_clean_rounds_of_healthy_environments_take_one_query(environment, django
 
     with django_assert_num_queries(1):
         assert list_routine_rounds(rounds) == rounds[1:]
+
+
+def test_retention_keeps_open_conditions_and_those_of_open_incidents(environment):
+    record_rounds(environment, "xx" + "." * 7, ago=1200)
+    record_rounds(environment, "xx" + "." * 7, ago=600)
+    record_rounds(environment, "xx")
+    _, *kept = environment.conditions.order_by("since")
+    IncidentFactory(environment=environment, started_at=seconds_ago(900))
+
+    RETENTION_RULES["conditions"].delete_batch(timezone.now())
+
+    assert list(environment.conditions.order_by("since")) == kept

@@ -1,26 +1,28 @@
-"""Finds the problems that synthetic checks show: an outage, a bad certificate, no connection or no sign-in."""
+"""Turns conditions into problems: an outage, a bad certificate, no connection or no sign-in."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
-from itertools import takewhile
-
-from django.db.models import Q
 
 from apps.deployments.models import Environment
 from apps.deployments.scheduling import find_maintenance
 from apps.detection.alarms.correlation import CORRELATION_WINDOW, exceeds_severity_gap
 from apps.detection.response.reporting import Ending
 from apps.detection.response.state import EnvironmentState, Impact, Problem
-from apps.health.models import Failure, ProbeRound
-from apps.health.onset import find_first_failed_check
+from apps.health.conditions import CheckFigures, EdgeFigures, describe_condition, list_conditions
+from apps.health.conditions.rounds import MAX_CERTIFICATE_GAP, MAX_LOOKBACK
+from apps.health.models import Condition, ConditionKind, Failure, ProbeRound
+from apps.health.outages import is_sustained, is_total_outage, list_streak_times, was_passing
 from apps.health.periods import MAX_ROLLOUT_DURATION
-from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, filter_measured, is_stale, sum_window
+from apps.health.samples import (
+    MIN_RECOVERY_TIME,
+    find_latest_round,
+    is_stale,
+)
 from apps.health.samples.error_rate import find_streak_start
-from apps.health.signals import format_percent
-from apps.health.status import Health, Measurement
+from apps.health.status import MAX_NAMED_PATHS, Health
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
 from apps.releases.dependencies import DependencyFailure, list_failures
@@ -28,15 +30,9 @@ from apps.rollbacks.diagnosis import Cause, ProblemKind, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.proposals import get_default_severity
 from apps.timeline.clock_state import is_repeating_time
-from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
-MIN_OUTAGE_DURATION = timedelta(minutes=1)
-MIN_FAILED_ROUNDS = 5  # or as many as fit in that time, so that two stray errors wake no one
 MIN_UNREACHABLE_DURATION = timedelta(minutes=3)
-MAX_LOOKBACK = timedelta(hours=3)
-MAX_CERTIFICATE_GAP = timedelta(minutes=15)  # if one of several servers has a bad certificate, only some rounds show it
 ALERT_LEAD = timedelta(minutes=5)  # an alert or a person can notice an outage before the checks do
-MAX_ROUNDS = 100
 
 
 @dataclass(frozen=True)
@@ -50,25 +46,36 @@ class SiteChecks:
     def list_problems(self) -> list[Problem]:
         if self.state.is_healthy or not self.environment.public_url:
             return []
-        latest = self.environment.probe_rounds.order_by("at").last()
+        latest = find_latest_round(self.environment)
         if latest is None or is_stale(self.environment, latest.at, self.state.now):
             return []
-        problems = [
-            self._find_outage(latest),
-            self._find_invalid_certificate(latest),
-            self._find_unreachable(latest),
-            self._find_signed_out(latest),
+        problems = [self._find_outage(latest)]
+        seen = [row for row in self._conditions if row.is_open and row.last_seen_at == latest.at]
+        problems += [
+            self._find_invalid_certificate(row, latest) for row in seen if row.kind == ConditionKind.CERTIFICATE
         ]
+        lasting = [
+            row
+            for row in seen
+            if row.kind == ConditionKind.CONNECTION and latest.at - row.since >= MIN_UNREACHABLE_DURATION
+        ]
+        problems += [self._describe_unreachable(row, latest) for row in lasting if not row.subject]
+        problems += [self._describe_signed_out(row, latest) for row in lasting if row.subject][:1]
         return [problem for problem in problems if problem]
 
+    @cached_property
+    def _conditions(self) -> list[Condition]:
+        return list_conditions([self.environment.pk], self.state.now - MAX_LOOKBACK)[self.environment.pk]
+
     def _find_outage(self, latest: ProbeRound) -> Problem | None:
-        breach = self.health.failing_path_breach
-        failure_times = self._list_failure_times(latest.at) if breach else []
-        if breach is None or not self._is_sustained(failure_times):
+        checks = [row for row in self._conditions if row.is_open and row.kind == ConditionKind.CHECKS]
+        failing = [row for row in checks if CheckFigures.from_condition(row).is_repeated]
+        failure_times = self._list_failure_times(latest.at) if failing and self.health.has_failing_checks else []
+        if not is_sustained(self.environment, failure_times):
             return None
         # Health lags behind a recovery, so the cause and any maintenance are those of the last failed round.
         dependency_failures = list_failures(self.environment, failure_times[0], self.state.now)
-        outage = self._describe_outage(breach, failure_times, dependency_failures)
+        outage = self._describe_outage(failing, failure_times, dependency_failures)
         if self._is_new_outage(outage):
             return self._join_incident(replace(outage, is_new_outage=True))
         # A streak bridges a short recovery, after which something else may have failed.
@@ -76,34 +83,27 @@ class SiteChecks:
         returned_at = find_streak_start(failure_times, failure_times[0], max_gap)
         if returned_at > outage.since and self._is_new_outage(replace(outage, since=returned_at)):
             later_times = [at for at in failure_times if at >= returned_at]
-            if self._is_sustained(later_times):
-                outage = replace(self._describe_outage(breach, later_times, dependency_failures), is_new_outage=True)
+            if is_sustained(self.environment, later_times):
+                outage = replace(self._describe_outage(failing, later_times, dependency_failures), is_new_outage=True)
             else:  # the open failure would otherwise take the new cause as its own
                 outage = replace(outage, dependencies=frozenset())
         return self._join_incident(outage)
 
     def _describe_outage(
-        self, breach: Measurement, failure_times: list[datetime], dependency_failures: list[DependencyFailure]
+        self, failing: list[Condition], failure_times: list[datetime], dependency_failures: list[DependencyFailure]
     ) -> Problem:
         state, since = self.state, failure_times[-1]
         dependency = state.failing_dependency or next((row.description for row in dependency_failures), "")
-        errors, impact = self._measure_outage(failure_times)
-        figures = (
-            f"{format_percent(errors.percent)} error rate ({errors.failure_count} of {errors.request_count} requests "
-            f"from {errors.measured_at - errors.span:%H:%M} to {errors.measured_at:%H:%M} UTC)."
-        )
-        if breach.value <= breach.threshold:  # the text then names the failing paths instead of a rate
-            figures = f"{breach.text}."
         return Problem(
             ProblemKind.OUTAGE,
             key=f"outage:{self.environment.pk}:{since.timestamp():.0f}",
             since=since,
             title=f"Outage in {self.environment}",
-            figures=figures,
+            figures=" ".join(describe_condition(row, is_current=False) for row in failing[:MAX_NAMED_PATHS]),
             internal_note=dependency,
             cause=Cause.DEPENDENCY if dependency else Cause.UNKNOWN,
             release_id=self.environment.live_id if state.is_being_verified and not dependency else None,
-            impact=impact,
+            impact=Impact.TOTAL if is_total_outage(self.environment, failure_times) else Impact.PARTIAL,
             is_expected=self._is_under_maintenance(failure_times[0]),
             dependencies=frozenset(row.subject for row in dependency_failures),
         )
@@ -135,9 +135,7 @@ class SiteChecks:
         live_since = self.state.live_since
         if live_since is None or live_since <= failed_at:
             return False
-        rounds = filter_measured(live_since, until - MIN_RECOVERY_TIME).filter(environment=self.environment)
-        latest = rounds.order_by("at").last()
-        return latest is not None and not latest.failures
+        return was_passing(self.environment, live_since, until - MIN_RECOVERY_TIME)
 
     @cached_property
     def _recent_failures(self) -> list[Failure]:
@@ -149,30 +147,7 @@ class SiteChecks:
         ended = self.environment.failures.filter(ending__in=[Ending.RECOVERED, Ending.VERIFIED, Ending.RESOLVED])
         end_times = ended.filter(ended_at__range=(until - MAX_LOOKBACK, until)).values_list("ended_at", flat=True)
         earliest = max(self.state.period.start, until - MAX_LOOKBACK, *filter(None, end_times))
-        since = find_first_failed_check(self.environment, earliest, until)
-        failed = self.environment.probe_rounds.filter(failures__gt=0, at__gte=since).order_by("-at")
-        rounds = [RecentRound(*row) for row in failed.values_list(*RecentRound._fields)[:MAX_ROUNDS]]
-        times = [row.at for row in rounds if not row.is_start_up]
-        return [*times, since] if len(rounds) == MAX_ROUNDS else times
-
-    def _measure_outage(self, failure_times: list[datetime]) -> tuple[ErrorSample, Impact]:
-        """Total the rounds since the outage began or returned. Health's window would add healthy ones to them."""
-        recent = self.environment.probe_rounds.filter(at__range=(failure_times[-1], failure_times[0]), requests__gt=0)
-        rows = recent.order_by("-at").values_list("requests", "failures", "at")
-        rounds = [ErrorSample(*row) for row in rows[:MAX_ROUNDS]]
-        fully_failed = list(takewhile(lambda row: row.percent == 100, rounds))
-        is_total = self._is_sustained([row.measured_at for row in fully_failed])
-        returned_at = find_streak_start(failure_times, failure_times[0], MIN_RECOVERY_TIME)
-        if returned_at < failure_times[0]:  # a single round gives no rate
-            rounds = [row for row in rounds if row.measured_at >= returned_at]
-        errors = sum_window(fully_failed if is_total else rounds)
-        assert errors is not None  # the first of the rounds failed
-        return errors, Impact.TOTAL if is_total else Impact.PARTIAL
-
-    def _is_sustained(self, failure_times: list[datetime]) -> bool:
-        interval = timedelta(seconds=self.environment.monitoring.interval_seconds)
-        min_count = min(MIN_FAILED_ROUNDS, MIN_OUTAGE_DURATION // interval + 1)
-        return len(failure_times) >= min_count and failure_times[0] - failure_times[-1] >= MIN_OUTAGE_DURATION
+        return list_streak_times(self.environment, earliest, until)
 
     def _join_incident(self, outage: Problem) -> Problem:
         """Add the incident that covers the outage, and whether anyone knows of it. An open incident is no proof."""
@@ -207,12 +182,12 @@ class SiteChecks:
                 return True
         return False
 
-    def _find_invalid_certificate(self, latest: ProbeRound) -> Problem | None:
-        if latest.edge_failure not in EDGE_OUTAGES:
-            return None
+    def _find_invalid_certificate(self, condition: Condition, latest: ProbeRound) -> Problem | None:
+        since = condition.since
         max_gap = max(MAX_CERTIFICATE_GAP, timedelta(seconds=2 * self.environment.monitoring.interval_seconds))
-        rounds = self.environment.probe_rounds.filter(edge_failure__in=EDGE_OUTAGES, at__gte=latest.at - MAX_LOOKBACK)
-        since = find_streak_start(rounds.order_by("-at").values_list("at", flat=True), latest.at, max_gap)
+        for earlier in reversed(self._conditions):
+            if earlier.kind == condition.kind and earlier.has_recovered and since - earlier.last_seen_at <= max_gap:
+                since = earlier.since
         if since == latest.at:  # wait for a second round
             return None
         outage = Problem(
@@ -222,49 +197,29 @@ class SiteChecks:
             title=f"Invalid certificate in {self.environment}",
             figures=f"Visitors get a certificate error. {latest.detail}",
             cause=Cause.CERTIFICATE,
-            impact=Impact.TOTAL if latest.is_fully_blocked else Impact.PARTIAL,
+            impact=Impact.TOTAL if EdgeFigures.from_condition(condition).is_fully_blocked else Impact.PARTIAL,
         )
         return replace(outage, is_new_outage=self._is_new_outage(outage))
 
-    def _find_unreachable(self, latest: ProbeRound) -> Problem | None:
-        if not latest.edge_failure or latest.edge_failure in EDGE_OUTAGES:
-            return None
-        times = self.environment.probe_rounds.order_by("at").values_list("at", flat=True)
-        known_at = times.filter(edge_failure__in=["", *EDGE_OUTAGES], is_unreachable=False).last()
-        since = times.filter(Q(at__gt=known_at) if known_at else Q()).first()
-        if since is None or latest.at - since < MIN_UNREACHABLE_DURATION:
-            return None
+    def _describe_unreachable(self, condition: Condition, latest: ProbeRound) -> Problem:
         return Problem(
             ProblemKind.UNREACHABLE,
-            key=self._get_edge_key(since),
-            since=since,
+            key=self._get_edge_key(condition.since),
+            since=condition.since,
             title=f"{self.environment} could not be reached from the portal",
             figures=latest.detail,
             is_expected=self._is_under_maintenance(latest.at),
         )
 
-    def _find_signed_out(self, latest: ProbeRound) -> Problem | None:
-        paths = latest.signed_out_paths
-        if not paths:
-            return None
-        since, path = min((self._find_first_rejection(path) or latest.at, path) for path in paths)
-        if latest.at - since < MIN_UNREACHABLE_DURATION:
-            return None
+    def _describe_signed_out(self, condition: Condition, latest: ProbeRound) -> Problem:
         return Problem(
             ProblemKind.SIGNED_OUT,
-            key=f"signed-out:{self.environment.pk}:{since.timestamp():.0f}",
-            since=since,
+            key=f"signed-out:{self.environment.pk}:{condition.since.timestamp():.0f}",
+            since=condition.since,
             title=f"Checks could not sign in to {self.environment}",
-            figures=latest.responses[path]["detail"],
+            figures=latest.responses[condition.subject]["detail"],
             is_expected=self._is_under_maintenance(latest.at),
         )
-
-    def _find_first_rejection(self, path: str) -> datetime | None:
-        """Return the first since the path last passed, so that an outage in between does not make it news again."""
-        times = self.environment.probe_rounds.order_by("at").values_list("at", flat=True)
-        passed_at = times.filter(paths__contains={path: {"failures": 0}}).last()
-        rejections = times.filter(responses__contains={path: {"is_signed_out": True}})
-        return rejections.filter(Q(at__gt=passed_at) if passed_at else Q()).first()
 
     def _get_edge_key(self, since: datetime) -> str:
         return f"unreachable:{self.environment.pk}:{since.timestamp():.0f}"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 from django.db import transaction
-from django.db.models import BooleanField, Exists, Func, Model, OuterRef, Q, QuerySet, Value
+from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 from django.db.models.functions import Least, Now
 
 from apps.checks import events as check_events
@@ -17,7 +17,8 @@ from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events
 from apps.detection.models import PreApproval, Watch
-from apps.health.models import ProbeRound, ReleaseObservation
+from apps.health.conditions import ROUND_KINDS
+from apps.health.models import Condition, ReleaseObservation
 from apps.incidents import events as incident_events
 from apps.rollbacks import events as run_events
 from apps.rollbacks.models import EnvironmentResponse, Rollback
@@ -95,18 +96,17 @@ def wake_after_events(batch: Sequence[Event]) -> None:
 
 def get_overlooked_environments() -> QuerySet[Environment]:
     """Return the environments that may have a problem, and that the loop is not about to look at."""
-    rounds = ProbeRound.objects.filter(environment=OuterRef("pk"), at__gt=Now() - RECENT_ROUNDS)
+    conditions = Condition.objects.filter(
+        environment=OuterRef("pk"), until=None, kind__in=ROUND_KINDS, last_seen_at__gt=Now() - RECENT_ROUNDS
+    )
     regressions = ReleaseObservation.objects.filter(
         live_period__environment=OuterRef("pk"), live_period__ended_at=None, found_regression=True
     )
     # The margin covers a verdict that was committed some time after its timestamp.
     new_regressions = regressions.filter(finished_at__gt=OuterRef("response__decided_at") - 2 * RECENT_ROUNDS)
     watches = Watch.objects.filter(environment=OuterRef("pk"), ended_at=None)
-    is_signed_out = Func(
-        "responses", Value("$.*.is_signed_out"), function="jsonb_path_exists", output_field=BooleanField()
-    )
     has_symptom = (
-        Q(Exists(rounds.filter(~Q(failures=0, edge_failure="") | Q(is_signed_out))))
+        Q(Exists(conditions))
         | ~Q(stuck_reason="")
         | Q(Exists(new_regressions))
         | Q(Exists(regressions), response__decided_at=None)

@@ -8,17 +8,24 @@ from apps.health.conditions.figures import SIGNED_OUT, CheckFigures, EdgeFigures
 from apps.health.models import Condition
 from apps.health.signals import format_percent
 from rollback_portal.runner.network.edge_failures import EdgeFailure
+from rollback_portal.text import format_count
 
 
 def describe_checks(condition: Condition, is_current: bool = True) -> str:
     figures = CheckFigures.from_condition(condition)
-    returns, fail = ("returns", "fail") if is_current else ("returned", "failed")
-    percent = format_percent(figures.percent)
+    returns, fail = ("returns", "fail") if is_current and figures.is_repeated else ("returned", "failed")
+    # Without an error status, it may be a timeout or missing text.
+    has_status = figures.status is not None and figures.status >= HTTPStatus.BAD_REQUEST
+    rate = (
+        f"{format_percent(figures.percent)} of checks"
+        if figures.is_repeated
+        else format_count(figures.failures, "check")
+    )
     if not condition.subject:
-        return f"{percent} of checks {fail}."
-    if figures.status is None or figures.status < HTTPStatus.BAD_REQUEST:  # such as a timeout, or missing text
-        return f"{percent} of the checks of `{condition.subject}` {fail}."
-    return f"`{condition.subject}` {returns} {figures.status}. {percent} of its checks {fail}."
+        return f"{rate} {fail}."
+    if has_status:
+        return f"`{condition.subject}` {returns} {figures.status}. {rate} {fail}."
+    return f"{rate} of `{condition.subject}` {fail}."
 
 
 def describe_certificate(condition: Condition, is_current: bool = True) -> str:

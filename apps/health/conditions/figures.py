@@ -12,7 +12,7 @@ SIGNED_OUT = "signed_out"
 
 @dataclass(frozen=True)
 class CheckFigures:
-    """The rolling window of a path, which is the subject. The subject is "" if its rounds do not name their paths."""
+    """A path's rolling window at its latest failure. The subject is the path, or "" if the rounds name none."""
 
     status: int | None  # of the latest failure; None without a response
     requests: int

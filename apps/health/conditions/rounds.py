@@ -17,7 +17,7 @@ from apps.health.conditions.store import end_condition, list_open_conditions, op
 from apps.health.models import Condition, ConditionEnding, ConditionKind, ProbeRound
 from apps.health.periods import Period, PeriodKind, get_current_period, list_periods
 from apps.health.samples.current_errors import CurrentErrors, RecentRound, summarize_rounds
-from apps.health.samples.error_rate import MIN_RECOVERY_TIME, find_streak_start, get_max_failure_gap
+from apps.health.samples.error_rate import MIN_RECOVERY_TIME, find_streak_start, get_max_failure_gap, sum_samples
 from apps.health.samples.readings import load_recent_rounds
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
@@ -79,21 +79,21 @@ class ConditionWriter:
         if errors is None or errors.is_starting or is_paused:
             return
         for path, window in errors.paths_above_threshold.items():
-            condition = self.open.get((ConditionKind.CHECKS, path))
-            failed = next((row for row in recent if row.at >= period.start and row.has_failed(path)), None)
-            is_repeated = path in errors.failing_paths
-            is_breach = recent[0].has_failed(path) and (is_repeated or errors.total.percent > threshold)
-            if failed is None or not (condition or is_breach):
+            if not recent[0].has_failed(path):
                 continue
-            if condition is None:
-                since = self._find_first_failure(path, period, failed.at)
+            condition, is_repeated = self.open.get((ConditionKind.CHECKS, path)), path in errors.failing_paths
+            if condition:
+                is_repeated = is_repeated or CheckFigures.from_condition(condition).is_repeated
+            elif is_repeated or errors.total.percent > threshold:
+                since = self._find_first_failure(path, period)
                 condition = open_condition(self.environment, ConditionKind.CHECKS, path, since)
             else:
-                is_repeated = is_repeated or CheckFigures.from_condition(condition).is_repeated
-            status = failed.responses[path]["status"] if path in failed.responses else None
-            _record_sighting(
-                condition, failed.at, CheckFigures(status, window.request_count, window.failure_count, is_repeated)
-            )
+                continue
+            # The healthy rounds before it began would dilute the rate.
+            total = sum_samples([window[0], *(row for row in window[1:] if row.measured_at >= condition.since)])
+            status = self.latest.responses.get(path, {}).get("status")
+            figures = CheckFigures(status, total.request_count, total.failure_count, is_repeated)
+            _record_sighting(condition, self.latest.at, figures)
         for (kind, path), condition in self.open.items():
             if kind == ConditionKind.CHECKS and self._has_recovered(condition, errors):
                 later = [row for row in recent if row.at > condition.last_seen_at and row.requests]
@@ -115,7 +115,8 @@ class ConditionWriter:
         is_failing = bool(errors.paths_above_threshold.keys() & {path, ""} if path else errors.paths_above_threshold)
         return is_measured and not is_failing and not errors.is_recovery_unconfirmed
 
-    def _find_first_failure(self, path: str, period: Period, until: datetime) -> datetime:
+    def _find_first_failure(self, path: str, period: Period) -> datetime:
+        until = self.latest.at
         rounds = self._filter_unrecorded(ConditionKind.CHECKS, path).filter(failures__gt=0)
         rows = rounds.filter(at__range=(max(period.start, until - MAX_LOOKBACK), until)).order_by("-at")
         times = (

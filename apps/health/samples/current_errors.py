@@ -65,7 +65,8 @@ class CurrentErrors:
     is_recovery_unconfirmed: bool = False
     # The failing paths in the window of `total`. Their own can be longer, because each has fewer requests.
     paths_in_total_window: Mapping[str, ErrorSample] = field(default_factory=dict)
-    paths_above_threshold: Mapping[str, ErrorSample] = field(default_factory=dict)  # even after one failed round
+    # The rounds in the window of each path that is not passing, even if only one of them failed.
+    paths_above_threshold: Mapping[str, Sequence[ErrorSample]] = field(default_factory=dict)
 
 
 def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) -> CurrentErrors | None:
@@ -80,7 +81,7 @@ def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) ->
     for path, series in _iter_failed_series([row for row in rounds if row.requests]):
         window = select_window(series)
         if not is_passing(window, threshold_percent):
-            above_threshold[path] = sum_samples(window)
+            above_threshold[path] = window
         if is_failing(window, threshold_percent):
             failing_paths[path] = sum_samples(window)
             recent = [sample for sample in series if total.measured_at - sample.measured_at <= total.span]

@@ -27,6 +27,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.outages import DOWN, INTERVAL, store_rounds
 from tests.detection.support.response import respond
 from tests.health.support.evidence import deploy, fail_verification
+from tests.health.support.rounds import save_round
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.core
@@ -119,7 +120,7 @@ def test_another_worker_continues_when_the_lease_expires(environment):
     ("pattern", "impact", "rate"),
     [
         ("." * 20 + DOWN, Impact.TOTAL, "100%"),
-        (f"x.x.{DOWN}..", Impact.TOTAL, "100%"),
+        (f"x.x.{DOWN}..", Impact.TOTAL, "83.3%"),
         ("xx........xxx", Impact.PARTIAL, "100%"),
         ("....x.x.x.x.xx", Impact.PARTIAL, "60%"),
     ],
@@ -216,8 +217,8 @@ def test_invalid_certificate_soon_after_an_outage_is_reported_once(environment, 
     now = play(environment, monkeypatch, [("x" * 9, ""), ("." * 9, "")], timezone.now() - timedelta(hours=1))
     for _ in range(4):
         now += INTERVAL
-        environment.probe_rounds.create(
-            organisation=environment.organisation,
+        save_round(
+            environment,
             at=now,
             requests=0,
             failures=0,
@@ -226,3 +227,31 @@ def test_invalid_certificate_soon_after_an_outage_is_reported_once(environment, 
         with frozen_at(now):
             respond(environment)
     assert [report.details["cause"] for report in get_reports().order_by("pk")] == ["unknown", "certificate"]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"requests": 1, "failures": 1},
+        {"edge_failure": EdgeFailure.CERTIFICATE_EXPIRED},
+        {"edge_failure": EdgeFailure.DNS},
+        {"responses": {"/": {"status": 302, "detail": "It shows a sign-in page.", "is_signed_out": True}}},
+    ],
+)
+def test_problem_from_before_conditions_were_stored_is_not_reported_again(environment, fields):
+    fields = {"requests": 0, "failures": 0} | fields
+    now = timezone.now()
+    for age in range(30, 5, -1):
+        save_round(environment, at=now - age * INTERVAL, **fields)
+    respond(environment)
+    [before] = load_snapshot(environment.pk).state.problems
+    reports = Event.objects.filter(kind__startswith="failure.")
+    assert reports.count() == 1
+
+    environment.conditions.all().delete()
+    respond(environment)
+    save_round(environment, at=now, **fields)
+    respond(environment)
+
+    [after] = load_snapshot(environment.pk).state.problems
+    assert (after.key, reports.count()) == (before.key, 1)
