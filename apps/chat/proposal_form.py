@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from datetime import UTC
 from typing import NamedTuple
 
 from django.conf import settings
@@ -32,7 +33,6 @@ from apps.rollbacks.planning import (
     PlanDraft,
     PlaybookOptions,
     ProposalInput,
-    SuggestedAction,
     choose_target,
     find_worst_risks,
     format_option,
@@ -53,6 +53,7 @@ from rollback_portal.sdk.capabilities.chat_forms import (
 INCIDENT_FORM = "propose-incident"
 PROPOSAL_FORM = "propose"
 MAX_TARGET_LENGTH = 200
+MAX_OBSERVATIONS = 5
 TITLE = "Propose rollback"
 REASON_HELP = "Approvers and responders see it. You cannot change it later."
 INPUT_PREFIX = "inputs."  # as in the `field` of a validation error
@@ -114,7 +115,7 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
     lines = (
         notice,
         f"{incident.reference} {incident.severity}: {incident.title}",
-        _describe_suggestion(person, incident),
+        _describe_state(person, incident),
         "Nothing runs until the plan is reviewed and approved or started.",
         f"Full form with a preview of the steps: {settings.BASE_URL}{reverse('rollbacks:new')}?incident={incident.pk}",
     )
@@ -125,12 +126,15 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
     return Form(PROPOSAL_FORM, title=TITLE, submit_label=TITLE, fields=fields, text=introduction, context=form_context)
 
 
-def _describe_suggestion(person: Person, incident: Incident) -> str:
-    """Return the suggested action, or "" if that is to roll back the code or the person may not see it."""
+def _describe_state(person: Person, incident: Incident) -> str:
+    """Return the open conditions and the next step, or "" if the person may not see them."""
     if not may(person, SEE_INTERNAL, incident.environment):
         return ""
-    suggestion = diagnose(incident.environment, incident).advised_changes.suggestion
-    return "" if suggestion.action == SuggestedAction.ROLL_BACK_CODE else suggestion.text
+    report = diagnose(incident.environment, incident).report
+    lines = [f"{row.at.astimezone(UTC):%H:%M} UTC: {row.text}" for row in report.observed[:MAX_OBSERVATIONS]]
+    if report.next_step:
+        lines.append(f"Next step: {report.next_step.title}.")
+    return "\n".join(lines)
 
 
 def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:

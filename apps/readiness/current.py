@@ -91,6 +91,7 @@ def get_readiness_by_environment(
     readiness_by_id = {}
     for environment_id, environment in environments_by_id.items():
         readiness = stored_by_id.get(environment_id, _build_unknown(UnknownReason.NOT_CHECKED))
+        readiness = _exclude_missing_evidence(readiness, environment.live_since)
         readiness = _exclude_previous_target(readiness, environment.live_since)
         if environment.archived_at:
             readiness = _build_unknown(UnknownReason.ARCHIVED)
@@ -125,6 +126,14 @@ def _build_readiness(row: EnvironmentReadiness, now: datetime) -> Readiness:
         for check in checks
     )
     return replace(readiness, state=ReadinessState.UNKNOWN, checks=stale_checks, unknown_reason=reason)
+
+
+def _exclude_missing_evidence(readiness: Readiness, live_since: datetime | None) -> Readiness:
+    """Omit a result such as "never proven" after a change, which may have been the run that proves it."""
+    predates_release = readiness.checked_at and live_since and readiness.checked_at < live_since
+    if not (predates_release or readiness.is_recheck_pending):
+        return readiness
+    return replace(readiness, checks=tuple(check for check in readiness.checks if not check.lacks_evidence))
 
 
 def _exclude_previous_target(readiness: Readiness, live_since: datetime | None) -> Readiness:

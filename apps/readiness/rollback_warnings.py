@@ -13,7 +13,7 @@ from django.db.models import F, Q
 from apps.accounts.permissions import Visibility, get_scope
 from apps.deployments.models import Deployment, Environment, Pin, RunPurpose, non_production_filter
 from apps.releases.gate import is_release
-from apps.releases.identity import ReleaseName, has_same_build, parse_name
+from apps.releases.identity import ReleaseName, has_same_build
 from apps.releases.tracking import get_active_pin
 from apps.releases.verdicts import RUN_LABEL_SEPARATOR
 from apps.rollbacks.models import Rollback
@@ -31,11 +31,10 @@ def describe_active_run(run: Rollback, name: ReleaseName, internal_visibility: V
 def list_rollback_warnings(
     environment: Environment, version: str, commit: str, visibility: Visibility, internal_visibility: Visibility
 ) -> list[str]:
-    """Warn that the release may have the fault that was rolled back, until another release is live.
+    """State the last rollback, until another release is live.
 
     `visibility` limits the environments that the warning may name, and `internal_visibility` those whose runs it may.
     """
-    name = parse_name(version)
     pin = _get_current_pin(environment)
     run = environment.rollbacks.filter(pk=pin.rollback_id).first() if pin and pin.rollback_id else None
     # A revert leaves no pin, nor do most rollbacks outside the portal. They still mark the release that they replaced.
@@ -43,10 +42,10 @@ def list_rollback_warnings(
     if replaced:
         live_deployments = filter(None, {environment.live, replaced.environment.live})
         is_live = any(is_release(live, version, commit) for live in live_deployments)
-        return [] if is_live else [_describe_mark(replaced, name, visibility, internal_visibility)]
+        return [] if is_live else [_describe_mark(replaced, visibility, internal_visibility)]
     if pin is None or is_release(pin.deployment, version, commit):
         return []
-    return [_describe_pin(pin, run, name, internal_visibility)]
+    return [_describe_pin(pin, run, internal_visibility)]
 
 
 def _get_current_pin(environment: Environment) -> Pin | None:
@@ -75,41 +74,33 @@ def _find_replaced_deployment(environment: Environment, *, includes_others: bool
     return marked.order_by("-rolled_back_at").first()
 
 
-def _describe_mark(
-    replaced: Deployment, name: ReleaseName, visibility: Visibility, internal_visibility: Visibility
-) -> str:
+def _describe_mark(replaced: Deployment, visibility: Visibility, internal_visibility: Visibility) -> str:
     environment = replaced.environment
     if not visibility.includes(get_scope(environment)):
-        return f"Another environment was rolled back. {_get_advice(None, name)}"
+        return "Another environment was rolled back."
     assert environment.live is not None
     summary = f"{environment} was rolled back to {environment.live.version}"
     reference, is_run_label, _ = replaced.rolled_back_by.partition(RUN_LABEL_SEPARATOR)
     if not is_run_label:
-        return f"{summary} by {replaced.rolled_back_by}. {_get_advice(None, name)}"
+        return f"{summary} by {replaced.rolled_back_by}."
     runs = environment.rollbacks.order_by("-number")[:MAX_RECENT_RUNS]
     run = next((run for run in runs if run.reference == reference), None)
     summary += _format_time(replaced.rolled_back_at)
-    return f"{summary}. {_get_advice(run, name)}{_link_run(run, internal_visibility)}"
+    return f"{summary}.{_note_drill(run)}{_link_run(run, internal_visibility)}"
 
 
-def _describe_pin(pin: Pin, run: Rollback | None, name: ReleaseName, internal_visibility: Visibility) -> str:
+def _describe_pin(pin: Pin, run: Rollback | None, internal_visibility: Visibility) -> str:
     if run is None:
         change = "pinned" if pin.is_enforced_by_provider else "rolled back"
     else:  # otherwise the run undid a rollback, or reverted its own fix
         change = "rolled back" if run.purpose is RunPurpose.ROLL_BACK else "returned"
-    advice = _get_advice(run, name)
-    if pin.exempt_deployment_ids:
-        advice = f"That did not help, so {name} may have the same fault."
+    note = " That did not help." if pin.exempt_deployment_ids else _note_drill(run)
     summary = f"{pin.environment} was {change} to {pin.deployment.version}{_format_time(pin.since)}."
-    return f"{summary} {advice}{_link_run(run, internal_visibility)}"
+    return f"{summary}{note}{_link_run(run, internal_visibility)}"
 
 
-def _get_advice(run: Rollback | None, name: ReleaseName) -> str:
-    if run is None:
-        return f"If that was because of a fault, check that {name} fixes it."
-    if hasattr(run.incident, "drill"):
-        return "That was a drill."
-    return f"Check that {name} fixes the fault, because the gate cannot tell."
+def _note_drill(run: Rollback | None) -> str:
+    return " That was a drill." if run and hasattr(run.incident, "drill") else ""
 
 
 def _format_time(moment: datetime | None) -> str:

@@ -178,7 +178,7 @@ class Risks:
     """Risks in any order. The properties rank them, and keep the given order within a rank."""
 
     items: tuple[Risk, ...] = ()
-    summary: str = ""  # follows them, such as "No data loss is expected."
+    summary: str = ""  # follows them, such as "The plan lists no data loss."
     accept_verb: str = ""  # such as "approve", if this reader gets the checkboxes
     accepted: frozenset[str] = frozenset()  # what a refused submission had checked
 

@@ -192,8 +192,6 @@ def format_registration(deployment: Deployment) -> str:
         lines.append("Confirmed by the hosting provider.")
     elif is_confirmed is False:
         lines.append("Unconfirmed: the hosting provider has not reported this deployment yet.")
-    else:
-        lines.append("Not checked with a hosting provider.")
     if blocked_reason := deployment.get("blocked_reason"):
         lines.append(f"Warning: {deployment['version']} is not live. {blocked_reason}")
     return sanitise("\n".join(lines))

@@ -69,11 +69,11 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
         group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", group_body)
         return group
     location = {"service": args.service, "environment": args.environment}
-    # Prompt only if several playbooks are recommended. Otherwise, None asks the portal to use its default.
+    # Prompt only if several playbooks apply. Otherwise, None asks the portal to use its default.
     playbook = args.playbook or None
-    recommended = [] if playbook else _fetch_recommendations(portal, incident, location)
-    if len(recommended) > 1:
-        playbook = choose("playbook", recommended, _format_option, PLAYBOOK_HINT)["playbook"]
+    options = [] if playbook else _fetch_rollback_options(portal, incident, location)
+    if len(options) > 1:
+        playbook = choose("playbook", options, _format_option, PLAYBOOK_HINT)["playbook"]
     body = {
         **location,
         "playbook": playbook,
@@ -122,17 +122,17 @@ def _post_proposal(portal: PortalClient, path: str, body: Mapping[str, object], 
     return rollback
 
 
-def _fetch_recommendations(
+def _fetch_rollback_options(
     portal: PortalClient, incident: Incident, location: dict[str, str | None]
 ) -> list[RecoveryOption]:
-    """Return the rollback playbooks that the portal recommends, best first. In a terminal, also print its reason.
+    """Return the rollback playbooks that can run. In a terminal, also print what the decision matrix selects.
 
     `location` has the "service" and "environment" query parameters.
     """
     advice = portal.get(f"/incidents/{incident['id']}/advice", **location)
     options: list[RecoveryOption] = [option for option in advice["options"] if option["strategy"] == "rollback"]
     if options and is_interactive():
-        print_message(f"{lookup.format_incident(incident)}\n{advice['reason']}")
+        print_message(f"{lookup.format_incident(incident)}\n{advice['reason']}".strip())
     return options
 
 
@@ -402,8 +402,7 @@ def _prompt_for_acceptance(rejection: RejectedError, args: Namespace) -> dict[st
         )
 
     for statement in statements:
-        label = "Risk" if statement in problem.get("risks", ()) else "Data loss"
-        reply = prompt(f"{label}: {statement}\nType yes to accept:")
+        reply = prompt(f"{statement}\nType yes to accept:")
         if reply != "yes":
             raise UsageError("Cancelled. Nothing was changed.")
     confirmation = args.confirm

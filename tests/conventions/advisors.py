@@ -55,7 +55,6 @@ SUGGESTED_ACTION_MODULES = {
     "apps/rollbacks/diagnosis/diagnosis.py": "names the action that a plan stores",
     "apps/rollbacks/advice/buttons.py": "selects the button of a recommended suggestion",
     "apps/rollbacks/advice/recommendation_panel.py": "presents a recommended suggestion",
-    "apps/chat/proposal_form.py": "warns about anything but a rollback of the code",
 }
 KEY_PARSING_MODULES = {
     **dict.fromkeys(

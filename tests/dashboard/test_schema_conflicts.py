@@ -53,7 +53,7 @@ def get_primary_url(browser, url):
 
 
 def get_options(browser, incident):
-    return browser.get(reverse("rollbacks:advice", args=[incident.pk])).context["incident_advice"].advice.options
+    return browser.get(reverse("rollbacks:advice", args=[incident.pk])).context["incident_advice"].options
 
 
 def get_member_target(incident):
@@ -93,7 +93,7 @@ def test_without_a_fitting_release_the_incident_is_declared_and_a_fix_is_advised
     rollback = next(option.offer for option in others if option.offer.playbook == "only-hosting")
     assert (hotfix.offer.strategy, rollback.lost, f"{rollback.schema_risk}.") == ("hotfix", "", RISK)
     api = make_api_client(calm_scenario.rae)
-    assert api.get(f"/api/v1/incidents/{incident.pk}/advice").json()["reason"].startswith(RISK)
+    assert api.get(f"/api/v1/incidents/{incident.pk}/advice").json()["options"][-1]["schema_risk"] in RISK
     url, body = f"/api/v1/incidents/{incident.pk}/rollbacks", {"playbook": "only-hosting"}
     assert api.post(url, body, content_type="application/json").json()["target"]["version"] == "v2.30.4"
 

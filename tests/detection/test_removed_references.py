@@ -33,7 +33,7 @@ steps: [{name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}
 
 def list_offers(incident):
     assessment = advisor.assess_incident(incident, advisor.get_default_answers(incident))
-    return [option.offer for option in assessment.advice.options if option.offer.playbook]
+    return [option.offer for option in assessment.options if option.offer.playbook]
 
 
 def revoke_roles(person, *, by):

@@ -58,6 +58,7 @@ def test_fix_passes_with_a_warning_until_another_release_is_live(scenario, run):
     assert not is_named(run, environment, scenario.good.version)
     [warning] = ask(create_scoped_user(environment), environment, "v9")["warnings"]
     assert scenario.good.version in warning
+    assert "v9" not in warning  # the gate knows nothing about the new release
     assert not any(text in warning for text in (run.reference, str(run.pk), run.incident.reference))
 
     with transaction.atomic():

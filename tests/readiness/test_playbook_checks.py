@@ -69,8 +69,8 @@ def check(site):
 
 
 def test_failure_is_confirmed_survives_inconclusive_attempts_and_ends_with_a_pass(site, check):
-    assert check() == ["at_risk"]
-    assert check(seconds=5, is_requested=True) == ["at_risk"]
+    assert check() == ["unknown"]
+    assert check(seconds=5, is_requested=True) == ["unknown"]
     assert check(minutes=1) == ["not_ready"]
     for site.status in (429, 503):
         assert check(minutes=2, is_requested=True) == ["not_ready"]
@@ -79,11 +79,17 @@ def test_failure_is_confirmed_survives_inconclusive_attempts_and_ends_with_a_pas
     assert site.paths == ["/orders"] * 6
 
 
+def test_single_failures_during_two_deployments_do_not_confirm_each_other(scenario, site, check):
+    assert check() == ["unknown"]
+    Environment.objects.update(live=scenario.good)
+    assert check(minutes=5) == ["unknown"]
+
+
 def test_inconclusive_response_is_never_not_ready(site, check):
     site.status = 429
     assert [check(), check(minutes=1)] == [["unknown"]] * 2
     site.status = 503
-    assert [check(minutes=3), check(minutes=5)] == [["at_risk"]] * 2
+    assert [check(minutes=3), check(minutes=5)] == [["unknown"], ["at_risk"]]
 
 
 def test_check_waits_for_a_healthy_settled_release(scenario, site, check, monkeypatch):
@@ -105,10 +111,10 @@ def test_check_waits_for_a_healthy_settled_release(scenario, site, check, monkey
     assert (check(is_requested=True), site.paths) == ([], [])
     incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
 
-    assert check() == ["at_risk"]
+    assert check() == ["unknown"]
     site.status = 200
     monkeypatch.setattr(playbook_checks, "get_health", lambda _, now: Health((Measurement(50, 1, "Errors", now),)))
-    assert (check(minutes=1, is_requested=True), len(site.paths)) == (["at_risk"], 1)
+    assert (check(minutes=1, is_requested=True), len(site.paths)) == (["unknown"], 1)
 
 
 def test_pass_is_repeated_rarely_or_after_a_change(scenario, site, check):
@@ -138,7 +144,7 @@ def test_check_that_passed_on_the_target_is_only_at_risk(scenario, site, check):
     assert check() == ["ready"]
     Environment.objects.update(live=scenario.bad)
     site.status = 404
-    assert [check(minutes=1), check(minutes=2)] == [["at_risk"]] * 2
+    assert [check(minutes=1), check(minutes=2)] == [["unknown"], ["at_risk"]]
 
 
 def test_only_reads_that_do_not_depend_on_the_run_are_selected(scenario, site):
@@ -176,7 +182,7 @@ def test_api_reports_the_step_and_a_corrected_playbook_or_environment_is_checked
         ]
 
     [result] = list_results()
-    assert result["state"] == "at_risk"
+    assert result["state"] == "unknown"
     assert all(part in result["message"] for part in ("Follow-up check “Orders load”", "404", "v2.31.0"))
     assert result["fix"]["url"].endswith("/custom/")
     use_steps(scenario, ROLLBACK_STEP, CHECK)

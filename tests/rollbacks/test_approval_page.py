@@ -1,9 +1,8 @@
-"""Context on the approval page: worker status, reminders and recovery alternatives."""
+"""Context on the approval page: worker status, reminders and ways out."""
 
 from __future__ import annotations
 
 import json
-import re
 from typing import Any
 
 import pytest
@@ -14,12 +13,10 @@ from apps.approvals.requests.reminders import remind_approvers
 from apps.notifications.models import Notification
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
-from apps.rollbacks.planning import load_plan
 from apps.rollbacks.planning.formatting import list_exit_options
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.communications.support.worker import deliver_messages
-from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
@@ -105,50 +102,10 @@ def test_reminder_is_rejected_after_approval(scenario: Scenario, pending_rollbac
         remind_approvers(pending_rollback.approval_request, by=scenario.rae)
 
 
-def test_older_release_that_does_not_fit_the_database_is_no_alternative(scenario: Scenario) -> None:
-    DeploymentFactory(environment=scenario.environment, version="v2.30.3", hours_ago=200, good=True)
-    rollback = scenario.propose()
-    browser = sign_in(scenario.ava)
-    assert "to v2.30.3" in browser.get(rollback.get_absolute_url()).text
-
-    rollback.target.migrations = [{"id": "0042_drop_note", "kind": "breaking", "reversible": False}]
-    rollback.target.save(update_fields=["migrations"])
-    assert "to v2.30.3" not in browser.get(rollback.get_absolute_url()).text
-
-
-def test_schema_risk_is_not_compared_as_data_loss(scenario: Scenario) -> None:
-    scenario.bad.migrations = [{"id": "0042_drop_note", "kind": "breaking", "reversible": False}]
-    scenario.bad.save(update_fields=["migrations"])
-    rollback = scenario.propose(ONLY_HOSTING)
-    assert "schema_risk" in load_plan(rollback)
-    current_plan, *_ = sign_in(scenario.ava).get(rollback.get_absolute_url()).context["alternatives"]
-    assert current_plan.data_loss == "None"
-
-
 def test_options_page_points_to_an_open_run_and_recommends_no_other(scenario: Scenario) -> None:
     rollback = scenario.propose(ONLY_HOSTING)
     page = sign_in(scenario.rae).get(reverse("rollbacks:advice_poll", args=[scenario.incident.pk])).text
     assert (rollback.get_absolute_url() in page, "button-primary" in page) == (True, False)
-
-
-def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:
-    scenario.bad.losses = ["Share links made since then stop opening"]
-    scenario.bad.save()
-    DeploymentFactory(environment=scenario.environment, version="v2.30.3", hours_ago=200, good=True)
-    rollback = scenario.propose()
-    page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    for expected_text in (
-        "Roll back portal production to v2.30.4",
-        "Only disable 2 feature flags from this release",
-        "Roll back further, to v2.30.3",
-        "Fix v2.31.0 and roll forward",
-        "Do nothing",
-        "not checked",
-    ):
-        assert expected_text in page
-    assert re.search(r">\s*unknown\s*<", page), "values that cannot be estimated are shown as unknown"
-    finished_run = scenario.run(scenario.approve(rollback))
-    assert "this plan" not in sign_in(scenario.ava).get(f"/rollbacks/{finished_run.pk}/").content.decode()
 
 
 def test_step_losses_are_shown_at_point_of_no_return(scenario: Scenario) -> None:

@@ -194,7 +194,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     browser = sign_in(scenario.ava)
     response = submit_vote(browser, rollback, accepts=[], note="Agencies are calling")
     assert response.status_code == 422
-    assert "Accept this data loss first: Share links made since then stop opening" in response.content.decode()
+    assert "Accept this first: Share links made since then stop opening" in response.content.decode()
     assert ". Your approval was not recorded." in response.content.decode()
     assert "not recorded. Accept" not in response.content.decode()
     assert "Agencies are calling" in response.content.decode()

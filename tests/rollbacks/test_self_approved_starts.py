@@ -43,7 +43,7 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     no_approval_scenario.publish(NO_APPROVAL_PLAYBOOK)
     browser = sign_in(no_approval_scenario.rae)
     form = browser.get(f"/rollbacks/new/?incident={no_approval_scenario.incident.pk}&playbook=only-hosting")
-    assert "accept any data loss and start the run" in form.content.decode()
+    assert "review the plan and start the run" in form.content.decode()
     run_url = browser.post("/rollbacks/new/", build_form_data(no_approval_scenario))["Location"]
     rollback = Rollback.objects.get()
     assert (run_url, rollback.state) == (f"/rollbacks/{rollback.pk}/", "awaiting_approval")

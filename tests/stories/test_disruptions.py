@@ -65,12 +65,9 @@ def follow_advice_to_proposal(phone: Page) -> None:
     phone.get_by_role("link", name="Compare options").click()
     advice = phone.locator("#advice")
     expect(advice).to_contain_text("Request errors")  # answered on the declare form
-    expect(advice.locator("section[data-strategy]")).to_contain_text("A fix has no ETA")
-    advice.get_by_text("Within 15m", exact=True).click()
-    expect(advice.locator("section[data-strategy]")).to_contain_text("A fix takes 15m")
-    advice.locator("section[data-strategy]").get_by_role("button", name=re.compile("^Propose rollback to")).click()
+    advice.get_by_role("button", name=re.compile("^Propose rollback to")).first.click()
 
-    expect(phone.locator("main")).to_contain_text("Decision and reason added to the incident timeline")
+    expect(phone.locator("main")).to_contain_text("Decision added to the incident timeline")
     expect(phone.get_by_role("button", name="Request approval")).to_be_visible()
 
 

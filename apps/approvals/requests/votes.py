@@ -170,10 +170,8 @@ def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], typed_nam
     """
     unaccepted = [statement for statement in list_statements(terms) if statement not in accepts]
     if unaccepted:
-        first_unaccepted = unaccepted[0]
-        label = "data loss" if first_unaccepted in terms.losses else "risk"
         raise InvalidInputError(
-            f"Accept this {label} first: {first_unaccepted}",
+            f"Accept this first: {unaccepted[0]}",
             field="accepts",
             required=unaccepted,
             risks=[statement for statement in unaccepted if statement not in terms.losses],

@@ -54,7 +54,6 @@ def _check_listing(context: CheckContext, listing: BackupListing) -> CheckResult
     message = f"The newest backup of “{connection.name}” was taken on {made_at:%-d %b %Y at %H:%M} UTC."
     if context.now - made_at <= MAX_BACKUP_AGE:
         return CheckResult(CheckName.BACKUP, ReadinessState.READY, message, value=f"{made_at:%-d %b, %H:%M} UTC")
-    message += " Restoring it would lose all data written since."
     return CheckResult(CheckName.BACKUP, ReadinessState.AT_RISK, message, f"old_backup:{connection.pk}", fix)
 
 

@@ -68,7 +68,8 @@ class CheckRecord:
         adds_nothing = attempt.outcome == CheckOutcome.UNKNOWN and self.outcome in RISK_OUTCOMES
         if keeps_failure or adds_nothing:
             return replace(self, attempted_at=attempt.attempted_at, attempted_release_id=attempt.attempted_release_id)
-        since = min(self.since, attempt.since) if attempt.outcome == self.outcome else attempt.since
+        is_repeat = attempt.outcome == self.outcome and (self.is_confirmed or attempt.version == self.version)
+        since = min(self.since, attempt.since) if is_repeat else attempt.since
         passed_release_id = attempt.passed_release_id or self.passed_release_id
         if attempt.outcome == CheckOutcome.FAILED and passed_release_id == attempt.attempted_release_id:
             passed_release_id = ""  # the release is the same, so something else has changed

@@ -153,9 +153,7 @@ def _describe_passed(states: Sequence[ConnectionState]) -> str:
     written_by_playbook = [state for state in tested if state.is_changed]
     without_write_test = [state for state in written_by_playbook if not _has_write_permission(state)]
     if without_write_test:
-        sentences.append(
-            f"Permission to write could not be tested for {_join_names(without_write_test)}; a drill proves it."
-        )
+        sentences.append(f"Permission to write could not be tested for {_join_names(without_write_test)}.")
     if untested:
         sentences.append(f"Not tested: {_join_names(untested)}.")
     expiry_times = [_get_expiry(state.connection) for state in states]

@@ -118,21 +118,12 @@ def _build_proof(success: Rollback, environment: Environment) -> Proof:
 
 
 def _describe_proof(proof: Proof) -> str:
-    """Describe a successful run of the playbook and, if it ran elsewhere, what it shows about this environment."""
     is_drill = hasattr(proof.run.incident, "drill")  # a reverse one-to-one relation
     noun = "drill" if is_drill else "rollback"
     location = "here" if proof.is_local else "in another environment"
     revision = proof.run.revision
     revision_note = "" if revision.pk == revision.playbook.published_id else f" (earlier revision {revision.number})"
-    sentence = f"A {noun} with this playbook{revision_note} last succeeded {location} on {proof.finished_at:%-d %b %Y}."
-    if proof.is_local:
-        return sentence
-    shared_roles = proof.roles  # such as "hosting", if the run made a change with this environment's hosting connection
-    if shared_roles:
-        connection_clause = f"It made changes through the same connection as here for {_format_roles(shared_roles)}"
-    else:
-        connection_clause = "It made no change through this environment's connections"
-    return f"{sentence} {connection_clause}, and did not test this environment's target."
+    return f"A {noun} with this playbook{revision_note} last succeeded {location} on {proof.finished_at:%-d %b %Y}."
 
 
 def _find_failed_drill(environment: Environment, slug: str, proofs: Iterable[Proof]) -> Drill | None:

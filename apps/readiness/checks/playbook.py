@@ -244,9 +244,7 @@ def _build_mismatch_result(context: CheckContext, spec: StepSpec) -> CheckResult
     message = " ".join(
         [headline, "A person must accept that, so no rollback starts automatically.", *spec["mismatches"]]
     )
-    fix = _build_dry_run_fix(
-        context, "Review it in a dry run. Unless it names a remedy, it usually clears with the next release."
-    )
+    fix = _build_dry_run_fix(context, "Review it in a dry run.")
     cause = _get_cause(context, TARGET_MISMATCH_CODE)
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, cause, fix)
 
@@ -353,7 +351,7 @@ def _check_coverage(context: CheckContext, plan: PlanPreview) -> CheckResult | N
         instruction = "Test it with a dry run. To clear this, set the step's on_failure to ask."
     else:
         return None
-    message = f"“{plan.definition.name}” was only partly checked, because {reason}. A rollback may be refused."
+    message = f"“{plan.definition.name}” was only partly checked, because {reason}."
     fix = _build_dry_run_fix(context, instruction)
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.UNKNOWN, message, _get_cause(context, code), fix)
 

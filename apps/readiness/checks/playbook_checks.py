@@ -141,23 +141,19 @@ def _is_healthy_and_settled(context: CheckContext) -> bool:
 
 
 def _build_problem(context: CheckContext, check: LiveCheck, record: CheckRecord) -> CheckResult:
-    """Describe a check that did not pass. It is not ready only once it has failed twice and would fail the run."""
+    """Describe a check that did not pass. A failure counts only once it has been seen twice."""
     assert context.revision is not None
-    stops_run = False
-    if record.outcome in INSTRUCTION_BY_OUTCOME:
-        message = f"{check.label} could not be evaluated: {record.message}"
-    else:
+    is_failure = record.outcome not in INSTRUCTION_BY_OUTCOME
+    if is_failure:
         message = f"{check.label} failed while {record.version} was live: {record.message}"
-    if record.outcome == CheckOutcome.FAILED and check.stops_run:
-        if context.target and record.passed_release_id == str(context.target.pk):
-            message += f" It passed on {context.target.version}, so it would fail a rollback of the next release."
-        elif record.is_confirmed:
-            stops_run = True
-            message += " A rollback would fail at this step."
-        else:
-            message += " It will be repeated to confirm this."
-    state = classify_failure(is_conclusive=record.outcome != CheckOutcome.UNKNOWN, stops_run=stops_run)
-    instruction = INSTRUCTION_BY_OUTCOME.get(record.outcome, FAILURE_INSTRUCTION)
+    else:
+        message = f"{check.label} could not be evaluated: {record.message}"
+    has_passed_on_target = context.target is not None and record.passed_release_id == str(context.target.pk)
+    stops_run = record.outcome == CheckOutcome.FAILED and check.stops_run and not has_passed_on_target
+    # One failed request may have met a deployment that was replacing the release.
+    is_conclusive = record.is_confirmed if is_failure else record.outcome == CheckOutcome.DENIED
+    state = classify_failure(is_conclusive=is_conclusive, stops_run=stops_run)
+    instruction = INSTRUCTION_BY_OUTCOME.get(record.outcome, FAILURE_INSTRUCTION if is_conclusive else "Check again.")
     fix = Fix(instruction, get_step_url(context.revision, check.spec["name"]), FixAction.EDIT_PLAYBOOK)
     cause = f"playbook_check:{context.environment.pk}:{check.fingerprint}"
     return CheckResult(CheckName.PLAYBOOK_CHECKS, state, message, cause, fix)

@@ -22,7 +22,6 @@ from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, classify_failure
 from rollback_portal.sdk.contract import Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
-from rollback_portal.sdk.runners import JobKind
 from rollback_portal.text import join_names
 
 
@@ -121,10 +120,7 @@ def _describe_passed(states: list[ConnectionState]) -> str:
     else:
         subject = f"The runner {unique_names[0]} is"
     is_tested = all(_has_access_test(state) for state in states)
-    message = f"{subject} online and passed the access test." if is_tested else f"{subject} online."
-    if any(state.provider.runner_kind in (JobKind.SCRIPT, JobKind.COMMAND) for state in states):
-        message += " Only a drill shows whether your scripts have the permissions that they need."
-    return message
+    return f"{subject} online and passed the access test." if is_tested else f"{subject} online."
 
 
 def _has_access_test(state: ConnectionState) -> bool:

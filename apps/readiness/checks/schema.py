@@ -28,18 +28,16 @@ from apps.rollbacks.planning import (
     list_pending_undos,
 )
 
-INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
+INCOMPATIBLE_FIX = "If the target does not use these objects, record that."
 MIGRATION_FIX = "Review the migrations. If one was reversed or wrongly reported, record that on the schema page."
-MANUAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} Repair SQL is available only for Postgres."
-REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."
-PARTIAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} The schema page has SQL for some of the changes."
+REPAIR_FIX = "Review the repair SQL on the schema page."
 HISTORY_REPAIR_FIX = "The schema page has SQL that resets the migration history. Run it only when you roll back."
 HISTORY_RESET_FIX = "Run the SQL on the schema page just before the next deployment, then read the schema again."
 LIVE_RELEASE_FIX = "Deploy a release that fits the schema, reverse the migrations, or record the unused objects."
 LIVE_RELEASE_CAUSE_PREFIX = "schema_changed_under_live:"
 NO_EVIDENCE_FIX = "Connect the database, report migrations with each deployment, or record that there is none."
 READ_NOW_FIX = "Read the schema now."
-NEXT_RELEASE_FIX = "Review the migrations since the target. The check recovers once a newer release is the target."
+NEXT_RELEASE_FIX = "Review the migrations since the target."
 UNREADABLE_FIX = "Let the connection read the migration history, or record that no migrations run at start-up."
 CONNECT_DATABASE_FIX = "Add a connection that can read the schema, or report migrations with each deployment."
 
@@ -70,10 +68,9 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     has_known_incompatibility = not verdict.is_satisfied
     if has_known_incompatibility:
         deduplication_key = get_incompatibility_cause(environment, current_deployment)
-        repair_fix = PARTIAL_REPAIR_FIX if verdict.repair.remaining else REPAIR_FIX
-        fix = _build_exemption_fix(MANUAL_REPAIR_FIX if verdict.lacks_repair_sql else INCOMPATIBLE_FIX, verdict, url)
+        fix = _build_exemption_fix(INCOMPATIBLE_FIX, verdict, url)
         if verdict.repair.repairs:
-            fix = Fix(repair_fix, f"{url}#schema", FixAction.VIEW_SQL)
+            fix = Fix(REPAIR_FIX, f"{url}#schema", FixAction.VIEW_SQL)
         if verdict.breaking_changes and all(assessed.change.history_repair for assessed in verdict.breaking_changes):
             fix = Fix(HISTORY_REPAIR_FIX, f"{url}#schema", FixAction.VIEW_SQL)
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(verdict), deduplication_key, fix)
@@ -89,7 +86,7 @@ def _report_failed_read(database: Database, message: str, url: str) -> CheckResu
     connection = database.connection
     result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
     if not database.hosted_name:
-        instruction = f"Restore access to the database through “{connection.name}”. The schema page shows the error."
+        instruction = f"Restore access to the database through “{connection.name}”."
         return replace(result, fix=Fix(instruction, url, FixAction.VIEW_DETAILS))
     if connection.runner and not connection.runner.is_available:
         return result

@@ -74,7 +74,7 @@ def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> C
         fix = _build_missing_fix(context, targets)
     message = explain_no_target(targets)
     if is_expected:
-        message = f"No older target after the rollback. {environment.live} can be the next release's target."
+        message = "No older target after the rollback."
     return CheckResult(CheckName.TARGET, ReadinessState.NOT_READY, message, cause, fix, is_expected=is_expected)
 
 
@@ -179,7 +179,7 @@ def _check_refusal(context: CheckContext, target: Target, targets: Sequence[Targ
         return None
     version = target.deployment.version
     if describe_worse_attempt(target.deployment):
-        instruction = f"Deploy a fix. If {version} works again, mark it as known good."
+        instruction = f"If {version} works again, mark it as known good."
         fix = Fix(instruction, get_verdict_url(target.deployment), FixAction.MARK_RELEASE, version)
     else:
         fix = Fix(refusal.remedy, context.service_url, FixAction.VIEW_DETAILS)
@@ -238,9 +238,8 @@ def _check_expiry(context: CheckContext, target: Target) -> CheckResult | None:
 def _check_age(context: CheckContext, target: Target, newer_targets: Sequence[Target]) -> CheckResult | None:
     if not is_stale(target):
         return None
-    message = f"{target.staleness} It may no longer work with the current data and dependencies."
     fix = _build_newer_target_fix(context, newer_targets)
-    return _build_problem(context, ReadinessState.AT_RISK, "target_stale", message, fix)
+    return _build_problem(context, ReadinessState.AT_RISK, "target_stale", target.staleness, fix)
 
 
 def _build_problem(context: CheckContext, state: ReadinessState, code: str, message: str, fix: Fix) -> CheckResult:

@@ -1,6 +1,6 @@
 """Release tracking: which deployments exist, and which one is live."""
 
-from apps.releases.tracking.configuration import DeploymentChange, compare_deployments
+from apps.releases.tracking.configuration import DeploymentChange, compare_deployments, list_reported_variables
 from apps.releases.tracking.discovery import infer_version
 from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosting_connection
 from apps.releases.tracking.host_polling import poll_host_now

@@ -39,7 +39,7 @@ def compare_deployments(previous: Deployment, deployment: Deployment) -> Deploym
     if differences is not None:
         names = [difference.name for difference in differences]
     else:
-        names = [] if has_different_id is False else _list_reported_variables(previous, deployment)
+        names = [] if has_different_id is False else list_reported_variables(previous, deployment)
     is_known = differences is not None or has_different_id is not None or bool(names)
     return DeploymentChange(
         previous,
@@ -99,7 +99,7 @@ def find_replaced_period(deployment: Deployment) -> LivePeriod | None:
     return find_previous_period(first_period) if first_period else None
 
 
-def _list_reported_variables(first: Deployment, second: Deployment) -> list[str]:
+def list_reported_variables(first: Deployment, second: Deployment) -> list[str]:
     """Return the variables that were reported as changed after the older deployment, up to the newer one."""
     older_at, newer_at = sorted((first.deployed_at, second.deployed_at))
     between = Deployment.objects.filter(

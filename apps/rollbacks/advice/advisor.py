@@ -1,4 +1,4 @@
-"""Recommends a recovery option for an incident, based on its data and the published playbooks."""
+"""Lists an incident's recovery options, and applies the organisation's decision matrix to them."""
 
 from __future__ import annotations
 
@@ -39,21 +39,22 @@ from apps.playbooks.matrix import (
 from apps.playbooks.models import Playbook
 from apps.rollbacks import events
 from apps.rollbacks.advice.plan_preview import build_anonymous_requester
-from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
-from apps.rollbacks.diagnosis import Recommendation, diagnose
+from apps.rollbacks.advice.ranking import RankedOption, RecoveryOffer, RecoveryStrategy, rank_options
+from apps.rollbacks.diagnosis import Diagnosis, diagnose
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES
 from apps.rollbacks.planning.assessment import RunAssessment
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
-from apps.rollbacks.planning.recent_changes import Suggestion
 from apps.rollbacks.planning.schema_conflicts import SchemaConflict
 from apps.rollbacks.planning.target_choice import RefusalCode, TargetChoice
 from apps.rollbacks.planning.target_risk import TargetRisk
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
+from rollback_portal.text import join_names
 
+MAX_ROLLBACK_OPTIONS = 8  # few enough to compare in a hurry
 OUTAGE_ERROR_PERCENT = 95  # this error rate counts as an outage
 DATA_LOSS_MESSAGES = {
     DataLoss.NEVER: "",
@@ -67,38 +68,33 @@ class IncidentAdvice:
     """The full assessment of an incident, with the ranked recovery options.
 
     `unusable_playbooks` lists playbooks that the decision matrix selects, each with the connections it lacks here.
-    `contrary_suggestion` is set if what changed before the incident speaks against a rollback to `target`.
     """
 
     incident: Incident
     answers: Symptoms
     matrix: tuple[MatrixRow, ...]
     judgement: Assessment
-    advice: Advice
+    options: tuple[RankedOption, ...]
     recovery_deadline: datetime
     now: datetime
-    suspect: Deployment | None
-    is_suspect_blamed: bool
+    diagnosis: Diagnosis
     target: Deployment | None
     target_risk: TargetRisk | None
     schema_conflict: SchemaConflict | None
     no_target_reason: str  # if there is a candidate, but it is not the default
     unusable_playbooks: tuple[tuple[str, str], ...]
-    contrary_suggestion: Suggestion | None
-    objection: Recommendation | None
-    has_target_mismatch: bool
-    is_live_established: bool
 
     @property
-    def recommends_option(self) -> bool:
-        """Whether the first option is the next step.
+    def displayed_options(self) -> list[RankedOption]:
+        """The options, with only the first `MAX_ROLLBACK_OPTIONS` rollback playbooks."""
+        rollbacks = [option for option in self.options if option.offer.strategy == RecoveryStrategy.ROLLBACK]
+        return [option for option in self.options if option not in rollbacks[MAX_ROLLBACK_OPTIONS:]]
 
-        It is not after a recovery, while a run is open, or if the target does not fit the server. If nothing
-        points at the live release, it takes a symptom from triage.
-        """
-        if self.has_target_mismatch or (self.is_live_established and self.answers.wrong is None):
-            return False
-        return self.contrary_suggestion is None and not (self.objection and self.objection.is_about_run)
+    @property
+    def matrix_choice(self) -> str:
+        """A sentence that names the options which the decision matrix selects, or ""."""
+        names = [f"“{option.offer.name}”" for option in self.options if option.matrix_selected]
+        return f"Your decision matrix selects {join_names(names, 'or')}." if names else ""
 
 
 def assess_incident(
@@ -117,9 +113,8 @@ def assess_incident(
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
     diagnosis = diagnose(incident.environment, incident)
-    changes, choice = diagnosis.advised_changes, diagnosis.choice
+    choice = diagnosis.choice
     target, refusal = choice.deployment, choice.refusal
-    agrees = changes.suggestion.agrees_with(target, incident.environment.rollback_source(target))
 
     connected_roles = incident.environment.connected_roles
     playbooks = _select_playbooks(incident, published, connected_roles)
@@ -134,20 +129,15 @@ def assess_incident(
         answers=answers,
         matrix=matrix,
         judgement=matrix_result,
-        advice=rank_options(matrix_result, offers, now=now, deadline=deadline),
+        options=rank_options(matrix_result, offers, now=now, deadline=deadline),
         recovery_deadline=deadline,
         now=now,
-        suspect=changes.suspect.deployment if changes.suspect else None,
-        is_suspect_blamed=changes.is_suspect_blamed,
+        diagnosis=diagnosis,
         target=target,
         target_risk=choice.risk,
         schema_conflict=choice.schema_conflict,
         no_target_reason=refusal.message if refusal and refusal.code is not RefusalCode.NO_CANDIDATE else "",
         unusable_playbooks=tuple(unusable),
-        contrary_suggestion=None if agrees else changes.suggestion,
-        objection=diagnosis.objection,
-        has_target_mismatch=bool(diagnosis.target_mismatch),
-        is_live_established=diagnosis.is_live_established,
     )
 
 
@@ -340,16 +330,9 @@ def _build_hotfix_offer(answers: Symptoms, playbooks: list[PlaybookOption]) -> R
         name="Fix and roll forward",
         playbook=most_detailed.slug if most_detailed else "",
         run_minutes=answers.fix_minutes,
-        impact="The impact continues until the fix is deployed.",
-        best_for="A small issue with a known cause.",
         estimate_source="based on your estimate",
     )
 
 
 def _build_deferral_offer() -> RecoveryOffer:
-    return RecoveryOffer(
-        strategy=RecoveryStrategy.LATER,
-        name="Defer to a regular release",
-        impact="The impact continues until that release.",
-        best_for="A minor issue that users can tolerate.",
-    )
+    return RecoveryOffer(strategy=RecoveryStrategy.LATER, name="Defer to a regular release")

@@ -22,10 +22,9 @@ MAX_REASON_LENGTH = 1000
 def record_choice(
     assessment: IncidentAdvice, *, by: Person, strategy: str, playbook: str = "", reason: str = ""
 ) -> Event:
-    """Record the chosen option. Overriding the recommendation needs a reason. Proposes and starts nothing.
+    """Record the chosen option. Proposes and starts nothing.
 
-    Raises `ForbiddenError`, `ApplicationError` (incident resolved) or `InvalidInputError` (unknown option, missing
-    reason).
+    Raises `ForbiddenError`, `ApplicationError` (incident resolved) or `InvalidInputError` (unknown option).
     """
     incident = Incident.objects.select_for_update(no_key=True).get(pk=assessment.incident.pk)
     may_propose(by, assessment.incident.environment).raise_if_denied()
@@ -33,8 +32,7 @@ def record_choice(
         raise ApplicationError(
             f"Cannot record a decision because {incident.reference} is already resolved.", state=incident.state
         )
-    selected = find_option(assessment.advice.options, strategy, playbook)
-    recommended = assessment.advice.recommended
+    selected = find_option(assessment.options, strategy, playbook)
     if selected is None:
         raise InvalidInputError(
             "This option is no longer available, so the decision was not recorded. Reload the page and "
@@ -42,13 +40,6 @@ def record_choice(
             field="strategy",
         )
     reason = " ".join(reason.split())[:MAX_REASON_LENGTH]
-    is_recommended = selected is recommended
-    if not is_recommended and not reason:
-        raise InvalidInputError(
-            f"Enter a reason for not using the recommended option, “{recommended.offer.name}”.", field="reason"
-        )
-
-    override_note = "" if is_recommended else f" instead of the recommended “{recommended.offer.name}”"
     # The keyword names below are stored in the audit log, so they keep older terms such as `way` for the strategy.
     return record_event(
         events.RECOVERY_OPTION_CHOSEN,
@@ -56,16 +47,16 @@ def record_choice(
         by=by,
         incident=incident,
         name=selected.offer.name,
-        against=override_note,
-        reason=reason or assessment.advice.reason,
+        against="",
+        reason=reason or "no reason given",
         way=selected.offer.strategy,
         playbook=selected.offer.playbook,
-        as_advised=is_recommended,
-        advice=assessment.advice.reason,
+        as_advised=selected.matrix_selected,
+        advice=assessment.matrix_choice,
         answers=serialize_answers(assessment.answers),
         # The current severity, and the one that the organisation's decision matrix suggests.
         severity={"now": incident.severity, "by_the_matrix": assessment.judgement.severity},
-        options=[option_as_json(option) for option in assessment.advice.options],
+        options=[option_as_json(option) for option in assessment.options],
     )
 
 

@@ -30,7 +30,7 @@ OBSERVATION_MARKS = {
 }
 CHECK_PREDICTIONS = {
     True: ("passed", "This check would pass now."),
-    False: ("failed", "This check would fail now. The earlier steps are expected to fix that."),
+    False: ("failed", "This check would fail now."),
     None: ("unknown", "Could not determine whether this check would pass. It would be retried until it times out."),
 }
 

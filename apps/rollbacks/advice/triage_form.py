@@ -1,4 +1,4 @@
-"""The triage questions that determine the recommended recovery option, prefilled from the incident."""
+"""The triage questions that the decision matrix depends on, prefilled from the incident."""
 
 from __future__ import annotations
 

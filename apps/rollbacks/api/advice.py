@@ -33,14 +33,12 @@ class NewDecision(AdviceQuery):
 
     strategy: Annotated[str, rest_api.OneOf(RecoveryStrategy)]
     playbook: str = Field("", description="Playbook slug. Required for a rollback.")
-    reason: str = Field(
-        "", max_length=decision_record.MAX_REASON_LENGTH, description="Required when overriding the recommendation."
-    )
+    reason: str = Field("", max_length=decision_record.MAX_REASON_LENGTH, description="Shown in the timeline.")
 
 
-@router.get("/incidents/{id}/advice", response=AdviceResponse, summary="Get recovery recommendations")
+@router.get("/incidents/{id}/advice", response=AdviceResponse, summary="Compare recovery options")
 def get_advice(request: Request, id: str, query: Query[AdviceQuery]) -> AdviceResponse:
-    """Returns the severity from the decision matrix and the ranked options, the recommended one first. Read-only."""
+    """Returns the severity from the decision matrix and the options, with the matrix's choice first. Read-only."""
     return AdviceResponse.from_advice(_assess(request, id, query))
 
 

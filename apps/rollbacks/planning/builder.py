@@ -15,7 +15,7 @@ from apps.playbooks.definition import (
     EffectKind,
     predict_kinds,
 )
-from apps.releases.tracking import diff_snapshots, is_ahead_of
+from apps.releases.tracking import diff_snapshots, is_ahead_of, list_reported_variables
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import applicable_steps, repair_step
@@ -43,7 +43,7 @@ from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
 )
 from apps.rollbacks.planning.steps import plan_stages
-from apps.rollbacks.planning.target_check import is_configuration_only
+from apps.rollbacks.planning.target_check import drop_repeated_verdict, is_configuration_only
 from rollback_portal.sdk.capabilities.variables import SupportsVariables
 from rollback_portal.sdk.contract import Risk
 
@@ -94,6 +94,7 @@ def build_draft(
     assessment = assess_run(proposal_input, outline, steps, header.get("new_release"), placeholder_values, cache)
     if assessment.changes_production:
         reject_drill_playbook(definition, environment)
+    drop_repeated_verdict(findings, gate_findings)
     findings += _list_findings(assessment) + gate_findings
     for position, step_policy in assessment.step_policies.items():
         steps[position - 1]["approvals"] = step_policy.as_plan()
@@ -247,6 +248,10 @@ def _list_unreverted(
             kept_migrations = [migration for migration in kept_migrations if migration.fit == Compatibility.SAFE]
         notes += map(_describe_kept_migration, kept_migrations)
         kept_names = [_get_setting_name(change) for change in changes_since_target.env_changes]
+        if kept_names and proposal_input.previous and proposal_input.previous != proposal_input.target:
+            # An earlier rollback may have reverted a change.
+            current_names = list_reported_variables(proposal_input.target, proposal_input.previous)
+            kept_names = [name for name in kept_names if name in current_names]
         if proposal_input.previous and proposal_input.target.configuration:
             # These variables are part of the host's deployments, so its adapter says whether they are restored.
             hosted_names = {

@@ -53,7 +53,7 @@ def _summarise_changes(old_plan: PlanDocument, new_plan: PlanDocument) -> Iterat
     if old_plan["losses"] != new_plan["losses"]:
         yield {
             "fact": "Data loss changed.",
-            "text": " ".join(map(as_sentence, new_plan["losses"])) or "No data loss is expected now.",
+            "text": " ".join(map(as_sentence, new_plan["losses"])) or "The plan now lists no data loss.",
         }
     if old_plan.get("risks") != new_plan.get("risks"):
         risks_text = " ".join(new_plan.get("risks", ()))

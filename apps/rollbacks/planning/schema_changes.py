@@ -12,7 +12,7 @@ from apps.rollbacks.planning.plan_types import SchemaChangeSpec, StepSpec
 from rollback_portal.sdk.capabilities.catalogue import get_object_name
 from rollback_portal.sdk.shared.catalogue.changes import Severity
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
-from rollback_portal.text import join_names, pluralise
+from rollback_portal.text import join_names
 
 READ_FINDING_CODE = "schema_read"
 MAX_LISTED_NAMES = 3
@@ -41,11 +41,10 @@ def summarise_changes(changes: Iterable[AssessedChange]) -> str:
 
 
 def describe_changes(changes: Sequence[AssessedChange]) -> str:
-    """Return the sentences of the first few changes, and the number of the others."""
+    """Return the sentences of the first few changes."""
     sentences = [assessed.change.message for assessed in changes[:MAX_LISTED_NAMES]]
-    remaining_count = len(changes) - len(sentences)
-    if remaining_count:
-        sentences.append(f"{remaining_count} more {pluralise(remaining_count, 'change')} may break it.")
+    if len(changes) > len(sentences):
+        sentences.append("The schema page lists the other changes.")
     return " ".join(sentences)
 
 

@@ -207,7 +207,7 @@ class SchemaVerdict:
         findings = schema_changes.list_read_findings(self.evidence) if self.evidence else []
         if not self.unknown_reason:
             return findings
-        text = f"Migrations unknown: {self.target} may fail against the current database. {self.unknown_reason}"
+        text = f"Migrations unknown for {self.target}. {self.unknown_reason}"
         return [{"level": "unknown", "code": UNKNOWN_FINDING_CODE, "text": text}, *findings]
 
     def _explain_compatibility(self) -> str:

@@ -23,7 +23,7 @@ from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk, describe_f
 
 # With any other gap, a release has no listed changes only because its schema was not compared with the present one.
 COMPARED_GAPS = (None, Gap.LATE_BASELINE, Gap.UNREADABLE)
-NO_ALTERNATIVE_ADVICE = "No other release is known to fit, so a fix is recommended instead of a rollback."
+NO_ALTERNATIVE_ADVICE = "No other release is known to fit."
 STATUS_CAVEATS = {
     TargetStatus.UNVERIFIED: "It was not verified, but served a whole window without an incident.",
     TargetStatus.NO_EVIDENCE: "It was not verified, so it is unknown whether it works.",

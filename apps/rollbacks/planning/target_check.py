@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import UTC, timedelta
 
+from django.db.models import F
 from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment, ImageState, format_variables
 from apps.deployments.permissions import get_release_visibility
+from apps.health.conditions import describe_condition
+from apps.health.models import Condition, ConditionKind
 from apps.incidents.models import Incident
 from apps.releases.targets import (
     VERDICT_STATUSES,
@@ -31,6 +34,8 @@ from rollback_portal.text import join_names
 
 EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
 TARGET_FINDING_PREFIX = "target_"
+VERDICT_CODE = "release_verdict"
+RELEASE_CONDITION_KINDS = (ConditionKind.CHECKS, ConditionKind.PROCESS, ConditionKind.SMOKE_TEST, ConditionKind.TRIGGER)
 
 
 def require_available_target(
@@ -145,20 +150,21 @@ def list_target_warnings(
     environment: Environment, target: Deployment, previous: Deployment | None, kind: str, reason: str, *, by: Person
 ) -> list[Finding]:
     """Return notes for approvers about replacing `previous` with `target`. `reason` justifies the choice of target."""
-    warnings = []
+    findings: list[Finding] = []
     is_rollback = is_restore(target, kind)
     changes_deployment = target != previous
     verdict = get_verdict(target) if changes_deployment else None
     if verdict:  # the target was itself rolled back, or is known bad
-        notice = _describe_verdict(target, verdict, by)
-        warnings.append(f"{notice} Reason for selecting it: {reason}" if reason else notice)
-    warnings += _list_host_warnings(environment, target, is_rollback=is_rollback)
+        findings.append({"level": "warning", "code": VERDICT_CODE, "text": _describe_verdict(target, verdict, by)})
+        if reason:
+            findings.append({"level": "warning", "text": f"Reason for selecting {target.version}: {reason}"})
+    warnings = _list_host_warnings(environment, target, is_rollback=is_rollback)
     if stuck := environment.stuck_release:
         warnings.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
     for warning in get_live_status(environment).warnings:
         warnings.append(f"The live release could not be confirmed. {warning}")
 
-    findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
+    findings += [{"level": "warning", "text": text} for text in warnings]
     if previous and is_configuration_only(target, previous, kind):
         findings.append(_describe_configuration(target, previous))
     if is_rollback and changes_deployment:
@@ -167,11 +173,19 @@ def list_target_warnings(
     return findings
 
 
+def drop_repeated_verdict(findings: list[Finding], gate_findings: Sequence[Finding]) -> None:
+    """Remove the finding that the target was rolled back or marked bad, if the deploy gate states the same."""
+    gate_text = " ".join(finding["text"] for finding in gate_findings)
+    findings[:] = [
+        row for row in findings if row.get("code") != VERDICT_CODE or row["text"].removesuffix(".") not in gate_text
+    ]
+
+
 def _describe_configuration(target: Deployment, previous: Deployment) -> Finding:
     """Return a warning that the code stays the same, with the names of the variables that differ."""
     text = (
         f"Configuration-only rollback from deployment {previous.reference} to {target.reference}. Both run the same "
-        f"code, {target.version}, so it will not fix a fault in that code."
+        f"code, {target.version}."
     )
     if variables := compare_deployments(previous, target).variables:
         text += f" Variables that differ: {format_variables(variables)}."
@@ -218,12 +232,25 @@ def _describe_target(environment: Environment, target: Deployment, previous: Dep
         level = "ok" if eligibility.is_known_good else "warning"
         text = f"Target {target.version}: {eligibility.reason}"
         findings.append({"level": level, "code": f"{TARGET_FINDING_PREFIX}{eligibility.status}", "text": text})
+    if not eligibility.is_known_good and (failure := _describe_last_failure(target)):
+        findings.append({"level": "warning", "code": f"{TARGET_FINDING_PREFIX}was_failing", "text": failure})
     is_past_incident = previous != environment.live  # a dry run can replay one; today's age would then mislead
     staleness = "" if is_past_incident else describe_staleness(target)
     if staleness:
-        text = f"{staleness} Check that it still works with the current data and dependencies."
-        findings.append({"level": "warning", "code": f"{TARGET_FINDING_PREFIX}stale", "text": text})
+        findings.append({"level": "warning", "code": f"{TARGET_FINDING_PREFIX}stale", "text": staleness})
     return findings
+
+
+def _describe_last_failure(target: Deployment) -> str:
+    """Return the last condition that began while the target was live, or "". It may have had no verdict yet."""
+    conditions = Condition.objects.filter(
+        environment=target.environment_id, kind__in=RELEASE_CONDITION_KINDS, live_period__deployment=target
+    )
+    condition = conditions.filter(since__gte=F("live_period__started_at")).order_by("-since").first()
+    if condition is None:
+        return ""
+    since = condition.since.astimezone(UTC)
+    return f"While {target.version} was live, on {since:%-d %b at %H:%M} UTC: {describe_condition(condition)}"
 
 
 def _describe_verdict(target: Deployment, verdict: Verdict, requester: Person) -> str:

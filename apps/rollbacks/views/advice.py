@@ -64,7 +64,7 @@ def create_choice(request: Request, incident: UUID) -> HttpResponse:
     decision_record.record_choice(
         assessment, by=request.person, strategy=strategy, playbook=playbook, reason=data["reason"]
     )
-    messages.success(request, "Decision and reason added to the incident timeline.")
+    messages.success(request, "Decision added to the incident timeline.")
     return redirect(_get_next_url(assessment, strategy, playbook, visible_incident))
 
 
@@ -102,7 +102,7 @@ def _get_next_url(assessment: IncidentAdvice, strategy: str, playbook: str, inci
     else:
         return assessment.incident.get_absolute_url()
     query_params = {"incident": assessment.incident.pk, "kind": kind, "playbook": playbook}
-    option = find_option(assessment.advice.options, strategy, playbook)
+    option = find_option(assessment.options, strategy, playbook)
     if option and option.offer.rollback:
         query_params = {**option.offer.rollback.form_params, **query_params}
     # `assessment.incident` is a copy of `incident` that has the user's selected environment instead of the primary one.

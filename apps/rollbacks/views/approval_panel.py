@@ -16,9 +16,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_permissions
 from apps.approvals.views import add_own_actions, add_vote_form, build_header, describe_state
 from apps.health.signals import format_percent
-from apps.rollbacks.advice.why import build_why, has_evidence
 from apps.rollbacks.dependents import list_cached_dependents
-from apps.rollbacks.diagnosis import Preloaded, diagnose
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.commits.code_changes import get_code_changes
 from apps.rollbacks.planning.title import get_run_noun
@@ -87,24 +85,12 @@ class RunApproval:
         reason = rollback.approval_request.request_reason
         # A reverse relation from a higher app. Only a request by the portal is worth its query.
         if rollback.approval_request.is_automatic and hasattr(rollback, "automatic_proposal"):
-            preloaded = Preloaded(load_baseline=lambda: readings.baseline_by_path)
-            diagnosis = diagnose(rollback.environment, rollback.incident, preloaded=preloaded)
-            why = build_why(diagnosis)
-            if diagnosis.health.is_failing:
-                return why
-            earlier = f"It was proposed after this was measured. {rollback.automatic_proposal.description}"
-            return replace(why, detail=f"{why.detail} {earlier}".strip())
-        if not self.context["is_failing"]:
-            if reason:
-                return Why(detail=reason)
-            diagnosis = diagnose(rollback.environment, rollback.incident)
-            return build_why(diagnosis) if has_evidence(diagnosis) else Why(detail=NO_REASON_MESSAGE)
-        before = "" if readings.baseline_error_percent is None else format_percent(readings.baseline_error_percent)
-        return Why(
-            headline="" if reason else "The error rate is above the threshold.",
-            detail=reason,
-            signals=(Signal("Error rate", before, format_percent(readings.error_percent)),),
-        )
+            reason = f"When it was proposed: {rollback.automatic_proposal.description}"
+        signals: tuple[Signal, ...] = ()
+        if self.context["is_failing"]:
+            before = "" if readings.baseline_error_percent is None else format_percent(readings.baseline_error_percent)
+            signals = (Signal("Error rate", before, format_percent(readings.error_percent)),)
+        return Why(detail=reason or NO_REASON_MESSAGE, signals=signals)
 
     def _build_risks(self) -> Risks:
         dependents = list_cached_dependents(self.rollback.service, self.viewer)
@@ -112,7 +98,6 @@ class RunApproval:
         if self.context["will_miss_rto"]:
             extra.insert(0, _build_rto_risk(self.context["recovery_deadline"]))
         risks = build_risks(PlanReview([self.run]), loss_window_start=self.context["loss_window_start"], extra=extra)
-        risks = self._add_dependency_outage(risks)
         if all(risk.code != "awaits_review" for risk in risks.items) or SEE_INTERNAL not in get_permissions(
             self.viewer
         ):
@@ -120,14 +105,6 @@ class RunApproval:
         link = Link("View unreviewed changes", reverse("rules:unreviewed_changes"))
         items = (replace(risk, link=link) if risk.code == "awaits_review" else risk for risk in risks.items)
         return replace(risks, items=tuple(items))
-
-    def _add_dependency_outage(self, risks: Risks) -> Risks:
-        """A plan states only the outages that were known when it was made."""
-        outage = diagnose(self.rollback.environment, self.rollback.incident).dependency_outage
-        if outage is None or any(outage.reason in f"{risk.headline} {risk.detail}" for risk in risks.items):
-            return risks
-        risk = Risk(RiskRank.WARNING, f"{outage.title}.", outage.reason, code="dependency_outage")
-        return replace(risks, items=(risk, *risks.items))
 
     def _describe_consequence(self) -> str:
         """Say what the viewer's approval leads to."""

@@ -32,6 +32,7 @@ from apps.people.sign_in import get_next_url
 from apps.playbooks.definition import Operation
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
 from apps.rollbacks.advice.reproposal import build_reproposal
+from apps.rollbacks.diagnosis import load_reports
 from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
@@ -194,6 +195,8 @@ def _add_viewer_context(
             "pending_requests": status["approval_card"]["pending_requests"],
             "ballot": ballot,
             "is_outdated": is_outdated,
+            # The incident's page shows the report in a panel of its own.
+            "report": None if options.is_embedded else load_reports([rollback.environment])[rollback.environment_id],
             "replacement_url": _get_replacement_url(run, request.person, status),
             "will_miss_rto": _will_miss_rto(rollback, status["healthy_at"]),
             # Approving also needs a worker to run the plan, and a plan that still fits the environment.

@@ -63,7 +63,7 @@ def get_icon(effects: Effects) -> str:
 
 
 def build_changes(member: Member, *, code_changes: CodeChanges | None = None, steps_url: str = "") -> Changes:
-    """Return what a run or a previewed proposal changes. Without a plan, every facet is unknown."""
+    """Return what a run or a previewed proposal changes. Without a plan, that is unknown."""
     plan = member.plan
     if plan is None:
         return Changes(facets=Facets())
@@ -141,11 +141,12 @@ def build_facets(member: Member, code_changes: CodeChanges | None = None) -> Fac
     effects = member.effects
     has_opaque_step = _has_opaque_step(plan, effects)
     untouched = UNKNOWN if has_opaque_step else NO_CHANGE
+    has_flag_provider = "flags" in member.environment.connected_roles
     return Facets(
         code=_describe_code(effects, code_changes) or untouched,
         variables=_describe_variables(member, has_opaque_step=has_opaque_step) or untouched,
         database=_describe_database(plan, effects) or untouched,
-        flags=_describe_flags(plan, effects) or untouched,
+        flags=_describe_flags(plan, effects) or (untouched if has_flag_provider else None),
     )
 
 
@@ -166,11 +167,12 @@ def merge_facets(members: Sequence[Member]) -> Facets:
         return Facet("Varies by environment", "warning" if any(row.tone == "warning" for row in values) else "normal")
 
     facets = [build_facets(member) for member in members] or [Facets()]
+    flags = [row.flags for row in facets if row.flags]
     return Facets(
-        code=merge([row.code for row in facets]),
-        variables=merge([row.variables for row in facets]),
-        database=merge([row.database for row in facets]),
-        flags=merge([row.flags for row in facets]),
+        code=merge([row.code or UNKNOWN for row in facets]),
+        variables=merge([row.variables or UNKNOWN for row in facets]),
+        database=merge([row.database or UNKNOWN for row in facets]),
+        flags=merge(flags) if flags else None,
     )
 
 
@@ -202,7 +204,7 @@ def _describe_code(effects: Effects, code_changes: CodeChanges | None) -> Facet 
     if code_changes and code_changes.ranges:
         clauses = [f"{row['verb']} {format_count(row['total'], 'commit')}" for row in code_changes.ranges]
         return Facet(", ".join(clauses).capitalize())
-    return Facet("Commits unknown" if code_changes else "Replaced")
+    return Facet("Replaced")
 
 
 def _describe_variables(member: Member, *, has_opaque_step: bool) -> Facet | None:
@@ -280,8 +282,7 @@ def build_risks(
         items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", detail, code="loss_unknown"))
     changes_data = any(member.effects.find(EffectKind.DATA) for member in review.members)
     is_lossless = is_complete and not changes_data and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
-    is_outdated = any(isinstance(row, LoadedRun) and row.rollback.is_outdated for row in review.members)
-    return Risks(tuple(items), summary="No data loss is expected." if is_lossless and not is_outdated else "")
+    return Risks(tuple(items), summary="The plan lists no data loss." if is_lossless else "")
 
 
 def build_precautions_risk(precautions: Sequence[str]) -> Risk:

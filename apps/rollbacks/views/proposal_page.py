@@ -42,10 +42,8 @@ from apps.releases.targets import (
 )
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
-from apps.rollbacks.advice.why import build_why
 from apps.rollbacks.diagnosis import Diagnosis, diagnose
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.planning import repair_step
 from apps.rollbacks.planning.available_playbooks import (
     PlaybookOptions,
@@ -56,7 +54,6 @@ from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.database_steps import find_database_steps, list_reversals
 from apps.rollbacks.planning.effects import names_own_release, selects_target, switches_release
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_step_specs
-from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
 )
@@ -73,7 +70,7 @@ from apps.rollbacks.views.proposal_pickers import build_proposal_pickers, render
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.rollbacks.views.proposal_summary import ProposalSummary
 from apps.rollbacks.views.schema_notice import SchemaNotice, build_schema_notice
-from apps.web.decision_panel import Action, Why
+from apps.web.decision_panel import Action
 from apps.web.requests import Request
 
 # By the most serious operation. Until the inputs are filled in, there is no plan to take a title from.
@@ -143,13 +140,6 @@ class ProposalPage:
     @cached_property
     def _has_internal_access(self) -> bool:
         return bool(may(self.request.person, SEE_INTERNAL, self.environment))
-
-    @cached_property
-    def _recent_changes(self) -> RecentChanges | None:
-        """What changed before the incident, for a rollback."""
-        if self.kind != "rollback" or not self._has_internal_access:
-            return None
-        return add_run_changes(self._diagnosis.advised_changes, self.incident)
 
     def _format_switch_heading(self, kind: str) -> str:
         return f"Roll {'forward' if kind == 'forward' else 'back'} {self.environment}"
@@ -234,7 +224,7 @@ class ProposalPage:
 
         return {
             **summary.build_context(),
-            "recent_changes": self._recent_changes,
+            "report": self._diagnosis.report if self._has_internal_access else None,
             "schema_notice": self._build_schema_notice(preview) if options else None,
             **self._build_effects_context(summary, schema_verdict, target_risk),
             "preview": preview,
@@ -287,19 +277,13 @@ class ProposalPage:
         # The playbook's conditions may need a target even if these steps do not.
         lacks_target = preview.target is None and selects_target(preview.definition, self.environment)
         shows_target = lacks_target or (is_switch and not names_own_release(preview.definition))
-        suggestion = self._recent_changes.suggestion if self._recent_changes and is_switch else None
-        if suggestion and suggestion.agrees_with(preview.target, preview.source):
-            suggestion = None
         changes = proposal_panel.build_proposed_changes(preview, shows_target=shows_target)
         if preview.plan is None and shows_target and schema_verdict:
             changes = replace(changes, facets=build_unplanned_facets(preview, schema_verdict))
         panel = summary.build_panel(
             proposal_panel.build_header(preview, heading, primary),
-            build_why(self._diagnosis) if self._has_internal_access else Why(),
             changes,
-            proposal_panel.list_selection_risks(
-                preview, suggestion, target_risk if shows_target or might_switch else None
-            ),
+            proposal_panel.list_target_risks(preview, target_risk if shows_target or might_switch else None),
         )
         context: dict[str, object] = {
             "heading": heading,

@@ -68,7 +68,7 @@ class ProposalSummary:
             "review": self.review,
         }
 
-    def build_panel(self, header: Header, why: Why, changes: Changes, other_risks: Sequence[Risk]) -> DecisionPanel:
+    def build_panel(self, header: Header, changes: Changes, other_risks: Sequence[Risk]) -> DecisionPanel:
         """`other_risks` are known without a plan. One that a plan states too is listed once."""
         permission, lacks_approver = self.submission.permission, any(map(_lacks_approver, self.previews))
         if not permission:
@@ -82,7 +82,7 @@ class ProposalSummary:
         return DecisionPanel(
             id=PANEL_ID,
             header=header,
-            why=why,
+            why=Why(),  # the template adds the field for the reason
             changes=changes,
             risks=self._build_risks(other_risks),
             note=note,
@@ -114,7 +114,7 @@ class ProposalSummary:
         if self.unstored_version:
             return f"Next, you review the plan for {self.unstored_version} and submit it."
         if self._needs_no_approval:
-            return "Next, you accept any data loss and start the run."
+            return "Next, you review the plan and start the run."
         may_use_break_glass = bool(self.previews) and all(preview.may_use_break_glass for preview in self.previews)
         if may_use_break_glass and self._needs_break_glass:
             return "Next, you give a reason and start the run with break-glass."

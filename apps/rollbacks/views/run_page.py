@@ -22,7 +22,6 @@ from apps.incidents.impact import focus_on_environment, get_recovery
 from apps.incidents.page import get_label, get_recovery_deadline
 from apps.incidents.timeline import get_audience_visibility
 from apps.rollbacks import events
-from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.engine.worker import count_live_workers
@@ -118,9 +117,6 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
     step_rows = []
     if rollback.approved_at:
         step_rows = build_step_rows(rollback, run.steps, run.plan, role_labels, load_step_jobs(run.plan, run.steps))
-    alternatives = []
-    if status["effects"].release:
-        alternatives = list_alternatives(rollback, run.plan, chart, status["estimated_duration"], status["healthy_at"])
     return {
         **status,
         "chart": _zoom_to_run(chart, rollback),
@@ -133,7 +129,6 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
         "plan_stages": formatting.build_stage_rows(run.plan),
         "schema_verdict": formatting.find_schema_verdict(run.plan),
         "exit_options": formatting.list_exit_options(run.plan),
-        "alternatives": alternatives,
         **_build_rto_context(rollback),
     }
 
@@ -287,7 +282,7 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
         "findings": review.findings,
         "recent_changes": _load_recent_changes(rollback),
         "new_verdict": faulty_target_message,
-        "new_risk": describe_new_risk(rollback) if rollback.is_outdated else "",
+        "new_risk": describe_new_risk(rollback) if is_pending else "",
         "is_stale": bool(faulty_target_message) or run.is_stale,
     }
 

@@ -32,11 +32,11 @@ def build_schema_notice(
         return SchemaNotice(title, f"{conflict.risk.message} {conflict.alternative.note}")
     if not preview.assessment.has_unhandled_schema_risk:
         return None
-    title = "This rollback is not recommended."
+    title = f"{preview.target.version} does not fit the database."
     if recommended is None and not has_newer_release(environment):
         return SchemaNotice(title, conflict.advice)
     if recommended is None:
         url = reverse("rollbacks:roll_forward", args=[environment.pk])
         return SchemaNotice(title, conflict.advice, url, "Roll forward")
     url = build_proposal_url([environment], **origin_params, **recommended.form_params)
-    return SchemaNotice(title, conflict.advice, url, "Use recommended plan")
+    return SchemaNotice(title, conflict.advice, url, "Use that plan")

@@ -46,13 +46,13 @@ def test_drill_proves_only_the_connections_that_it_used(scenario):
     today = f"{timezone.now():%-d %b %Y}"
     assert check(scenario.environment).message == f"A drill with this playbook last succeeded here on {today}."
     assert check(scenario.production).message == (
-        f"A drill with this playbook last succeeded in another environment on {today}. It made no change through this "
-        "environment's connections, and did not test this environment's target. Write access is unproven for Hosting."
+        f"A drill with this playbook last succeeded in another environment on {today}. "
+        "Write access is unproven for Hosting."
     )
     cache = scenario.get_connection("cache")
     deployments.change_environment(scenario.production, by=SYSTEM, connections={"cache": cache})
     result = check(scenario.production)
-    assert "the same connection as here for Cache," in result.message
+    assert "unproven for Cache" not in result.message
     assert result.message.endswith("unproven for Hosting.")
     assert scenario.environment.name not in result.message
 

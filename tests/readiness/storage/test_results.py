@@ -12,6 +12,7 @@ from apps.portal.database.clock_jumps import restart_measurements
 from apps.readiness import checking, rechecks
 from apps.readiness.current import UnknownReason, get_readiness, get_readiness_by_environment
 from apps.readiness.models import EnvironmentReadiness
+from apps.readiness.results import CheckName
 from apps.readiness.stored_results import parse_results
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory
@@ -169,3 +170,16 @@ def test_problem_tracking_receives_both_results(environment, evaluate, monkeypat
     checking.run_check(environment)
     assert [stored.result for stored in checks[1].previous_results] == [PASSED]
     assert [stored.result for stored in checks[1].results] == [REJECTED_TOKEN]
+
+
+@pytest.mark.parametrize("change", ["recheck", "release"])
+def test_never_proven_is_omitted_after_a_change(environment, evaluate, change):
+    unproven = replace(PASSED, name=CheckName.DRILL, value="Never", lacks_evidence=True)
+    evaluate.results = [PASSED, unproven]
+    checking.run_check(environment)
+    assert unproven in read(environment).checks
+    if change == "recheck":
+        rechecks.request_recheck_if_started([environment.pk])
+    else:
+        environment.live_since = timezone.now()
+    assert read(environment).checks == (PASSED,)

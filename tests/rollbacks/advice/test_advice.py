@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from django.urls import reverse
 
 from apps.playbooks.definition.vocabulary import Symptom
 from apps.playbooks.matrix.matrix import Symptoms
@@ -58,7 +59,7 @@ def rae(incident):
 
 def test_answers_determine_severity_and_timed_recovery_options(incident):
     recommendation = assess_incident(incident, Symptoms(Symptom.ERRORS, percent=34))
-    rollback_option, *other_options = recommendation.advice.options
+    rollback_option, *other_options = recommendation.options
     assert (recommendation.judgement.severity, recommendation.judgement.respond_minutes) == ("P0", 5)
     offer = rollback_option.offer
     assert (offer.name, offer.who) == ("Whole release back", "Founder must approve")
@@ -73,7 +74,7 @@ def test_playbook_of_another_service_is_not_recommended_or_default(incident):
         "minutes: 3", "minutes: 1"
     )
     RevisionFactory(organisation=incident.organisation, content=shop_playbook, published=True)
-    options = assess_incident(incident, Symptoms(Symptom.ERRORS, percent=34)).advice.options
+    options = assess_incident(incident, Symptoms(Symptom.ERRORS, percent=34)).options
     assert {option.offer.playbook for option in options} == {"back", ""}  # hotfix and deferral have no playbook
     available = list_available(incident.environment, "rollback")
     assert [playbook.slug for playbook, _ in available] == ["back", "of-the-shop"]
@@ -90,6 +91,13 @@ def test_advice_page_is_prefilled_from_incident(incident, rae):
     page = sign_in(rae, force=True).get(f"/rollbacks/advice/{incident.pk}/").content.decode()
     assert 'value="100" id="advice_percent_0" checked' in page  # the incident's 34% exceeds the matrix threshold of 20%
     assert "Propose rollback to v1" in page
+
+
+def test_only_the_matrix_marks_an_option_and_none_is_primary(incident, rae):
+    client, url = sign_in(rae, force=True), reverse("rollbacks:advice_poll", args=[incident.pk])
+    pages = [client.get(url, {"wrong": symptom, "percent": "100"}).text for symptom in ("errors", "slow")]
+    assert [page.count("data-matrix-selected") for page in pages] == [1, 0]
+    assert not any("button-primary" in page for page in pages)
 
 
 def test_declare_form_shows_advice_without_javascript_and_keeps_input(incident, rae):
@@ -123,23 +131,19 @@ def test_choice_is_logged_with_answers_options_and_reason(incident, rae):
     )
     assert response.url == f"/rollbacks/new/?incident={incident.pk}&kind=rollback&playbook=back"
     event = Event.objects.for_incident(incident.pk).get(kind="way.chosen")
-    assert event.text.startswith("Rae chose “Whole release back”: A fix has no ETA")
+    assert (event.details["name"], event.details["as_advised"]) == ("Whole release back", True)
     assert event.details["answers"] == {"wrong": "errors", "percent": 100, "fix": None, "workaround": False}
     assert {option["way"] for option in event.details["options"]} == {"rollback", "hotfix", "later"}
     assert get_default_answers(incident) == Symptoms(Symptom.ERRORS, 100)
 
 
-def test_choice_against_advice_requires_reason(incident, rae):
+def test_any_option_can_be_chosen_with_or_without_a_reason(incident, rae):
     client, url = sign_in(rae, force=True), f"/rollbacks/advice/{incident.pk}/choices/"
     form_data = {"wrong": "errors", "percent": "100", "strategy": "hotfix"}
-    assert client.post(url, form_data).status_code == 422
-    assert not Event.objects.filter(kind="way.chosen").exists()
+    assert client.post(url, form_data).url == incident.get_absolute_url()
     assert client.post(url, {**form_data, "reason": "One line, tested"}).url == incident.get_absolute_url()
-    event = Event.objects.get(kind="way.chosen")
-    assert (
-        event.text
-        == "Rae chose “Fix and roll forward” instead of the recommended “Whole release back”: One line, tested"
-    )
+    event = Event.objects.filter(kind="way.chosen").latest("seq")
+    assert event.text == "Rae chose “Fix and roll forward”: One line, tested"
     assert event.details["as_advised"] is False
 
 
@@ -154,6 +158,7 @@ def test_api_returns_advice_and_records_decision(incident, rae):
     assert advice["severity"]["recommended"] == "P0"
     assert advice["severity"]["rule"] == {"issue": "Requests fail", "severity": "P0", "playbook": "back", "line": 7}
     assert advice["options"][0]["playbook"] == "back"
+    assert advice["reason"] == "Your decision matrix selects “Whole release back”."
     assert advice["answers"]["affected_users_percent"] == 34
     decision_response = client.post(
         f"/api/v1/incidents/{incident.pk}/decisions",

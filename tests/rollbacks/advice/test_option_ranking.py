@@ -1,4 +1,4 @@
-"""Ranking of recovery options: the recommendation, the order of the others, and the explanation."""
+"""The order of recovery options."""
 
 from __future__ import annotations
 
@@ -45,88 +45,19 @@ def rank_offers(offers, judgement=NO_MATRIX_MATCH, minutes_left=41):
 
 
 @pytest.mark.parametrize(
-    ("judgement", "fix_minutes", "minutes_left", "expected_option", "expected_reason"),
-    [
-        (
-            NO_MATRIX_MATCH,
-            30,
-            41,
-            "rollback",
-            "A fix takes 30m and a rollback takes 8m. The RTO expires in 41m.",
-        ),
-        (
-            NO_MATRIX_MATCH,
-            5,
-            41,
-            "hotfix",
-            "A fix takes 5m and a rollback takes 8m. The RTO expires in 41m.",
-        ),
-        (
-            NO_MATRIX_MATCH,
-            None,
-            -9,
-            "rollback",
-            "A fix has no ETA and a rollback takes 8m. The RTO expired 9m ago.",
-        ),
-        (
-            make_judgement(Recommendation.THIS),
-            5,
-            41,
-            "rollback",
-            "Your decision matrix recommends a rollback. A fix takes 5m",
-        ),
-        (
-            make_judgement(Recommendation.HOTFIX),
-            30,
-            41,
-            "hotfix",
-            "Your decision matrix recommends a hotfix. A fix takes 30m",
-        ),
-        (
-            make_judgement(Recommendation.HOTFIX),
-            60,
-            41,
-            "rollback",
-            "A fix takes 1h and a rollback takes 8m. The RTO expires in 41m.",
-        ),
-        (make_judgement(Recommendation.HOTFIX), None, 41, "rollback", "A fix has no ETA"),
-        (
-            make_judgement(Recommendation.THIS),
-            5,
-            6,
-            "hotfix",
-            "A fix takes 5m and a rollback takes 8m. The RTO expires in 6m.",
-        ),
-        (
-            make_judgement(Recommendation.LATER),
-            30,
-            41,
-            "later",
-            "Your decision matrix allows deferring this to a regular release.",
-        ),
-    ],
+    ("choice", "strategy"),
+    [(Recommendation.THIS, "rollback"), (Recommendation.HOTFIX, "hotfix"), (Recommendation.LATER, "later")],
 )
-def test_recommends_rollback_or_hotfix_with_reason(
-    judgement, fix_minutes, minutes_left, expected_option, expected_reason
-):
-    # The default rollback offer takes 8 minutes: 5 for approval and 3 to run.
-    recommendation = rank_offers([make_rollback_offer(), make_hotfix_offer(fix_minutes)], judgement, minutes_left)
-    assert recommendation.recommended.offer.strategy == expected_option
-    assert recommendation.reason.startswith(expected_reason)
+def test_choice_of_the_matrix_comes_first_and_is_the_only_one_marked(choice, strategy):
+    options = rank_offers([make_rollback_offer(), make_hotfix_offer(60)], make_judgement(choice))
+    assert options[0].offer.strategy == strategy
+    assert [option.matrix_selected for option in options] == [True, False, False]
 
 
-def test_hotfix_is_recommended_without_matching_playbook():
-    recommendation = rank_offers([make_hotfix_offer(None)])
-    assert recommendation.recommended.offer.strategy == "hotfix"
-    assert recommendation.reason.startswith("A fix has no ETA and no rollback is available.")
-
-
-def test_timely_fix_beats_certain_data_loss_unless_matrix_chooses_restore():
-    restore = make_rollback_offer("restore", data_loss=DataLoss.ALWAYS)
-    offers = [restore, make_hotfix_offer(minutes=30)]
-    assert rank_offers(offers).recommended.offer.strategy == "hotfix"
-    matrix_selects_restore = make_judgement(Recommendation.THIS, "restore")
-    assert rank_offers(offers, matrix_selects_restore).recommended.offer.playbook == "restore"
+def test_unresolved_schema_risk_comes_last_even_if_the_matrix_selects_it():
+    offers = [make_rollback_offer(has_unhandled_schema_risk=True), make_hotfix_offer(None)]
+    options = rank_offers(offers, make_judgement(Recommendation.THIS))
+    assert [option.offer.strategy for option in options] == ["hotfix", "later", "rollback"]
 
 
 def test_rollbacks_are_ordered_by_matrix_choice_time_reach_and_loss():
@@ -142,16 +73,14 @@ def test_rollbacks_are_ordered_by_matrix_choice_time_reach_and_loss():
     ]
     order = [
         option.offer.playbook
-        for option in rank_offers(offers, make_judgement(Recommendation.THIS, "named")).options
+        for option in rank_offers(offers, make_judgement(Recommendation.THIS, "named"))
         if option.offer.playbook
     ]
     assert order == ["named", "quick", "narrow", "risky", "wide", "late", "restore"]
 
 
 def test_each_option_compares_projected_finish_with_recovery_deadline():
-    rollback_option, hotfix_option, _ = rank_offers(
-        [make_rollback_offer(), make_hotfix_offer(None)], minutes_left=7
-    ).options
+    rollback_option, hotfix_option, _ = rank_offers([make_rollback_offer(), make_hotfix_offer(None)], minutes_left=7)
     # The rollback takes 5 + 3 minutes and misses the deadline. The hotfix has no estimate.
     assert (rollback_option.finish_at, rollback_option.in_time) == (NOW + timedelta(minutes=8), False)
     assert (hotfix_option.finish_at, hotfix_option.in_time) == (None, None)

@@ -26,7 +26,7 @@ from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
-from tests.health.support.evidence import fail_verification
+from tests.incidents.factories import record_probe_round
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.team_of_one import make_team_of_one
@@ -148,14 +148,14 @@ def test_shared_precautions_are_listed_once(fleet):
     assert (len(response.context["plans"]), response.content.count(b"A backup exists.")) == (2, 1)
 
 
-def test_why_names_the_failing_environment_if_no_reason_was_given(fleet):
+def test_panel_names_the_failing_environment(fleet):
     url, browser = fleet.propose().get_absolute_url(), sign_in(fleet.ava)
     assert get_page(browser, url).context["decision"].why.detail == "No reason was given."
 
     fleet.eu.refresh_from_db()
-    fail_verification(fleet.eu)
-    why = get_page(browser, url).context["decision"].why
-    assert why.detail == f"{fleet.eu}: {fleet.eu.live.version} failed verification."
+    record_probe_round(fleet.eu, failures=20)
+    reports = get_page(browser, url).context["reports"]
+    assert [environment for environment, report in reports if report.observed] == [fleet.eu]
 
 
 def test_each_approver_decides_once_on_the_group_page(fleet):
@@ -307,4 +307,3 @@ def test_page_names_the_environment_with_a_new_data_loss(fleet):
     assert f"In {fleet.us}, a data loss was declared after planning." in page.text
     assert "Plan out of date" in page.text
     assert "Waiting for approval" not in page.text
-    assert page.context["decision"].risks.summary == ""

@@ -36,7 +36,6 @@ def test_plan_is_outdated_and_its_update_shows_the_risk(scenario, fields, statem
     assert client.get(f"/api/v1/rollbacks/{run.pk}").json()["outdated"]
     page = sign_in(scenario.ava).get(run.get_absolute_url())
     assert "after planning." in page.text
-    assert page.context["decision"].risks.summary == ""
     (loss,) = client.post(f"/api/v1/rollbacks/{run.pk}/plans").json()["losses"]
     assert statement in loss
 
@@ -49,6 +48,8 @@ def test_plan_is_outdated_and_its_update_shows_the_risk(scenario, fields, statem
 def test_last_vote_is_refused_before_a_worker_withdraws_the_request(scenario, fields):
     run = scenario.propose(ONLY_HOSTING)
     report(scenario, **fields)
+    page = sign_in(scenario.ava).get(run.get_absolute_url())
+    assert "after planning." in page.text
     with pytest.raises(StaleRequestError):
         scenario.approve(run)
     run.refresh_from_db()

@@ -242,7 +242,7 @@ def test_advice_needs_no_query_per_playbook(scenario):
             publish(scenario, [{**GATE, "only_if": CONDITIONS[0]}, SWITCH], slug)
         incident = Incident.objects.with_related().get()
         with CaptureQueriesContext(connection) as queries:
-            options = assess_incident(incident, Symptoms()).advice.options
+            options = assess_incident(incident, Symptoms()).options
         assert set(slugs) <= {option.offer.playbook for option in options}
         query_counts.append(len(queries))
     assert query_counts[1] <= query_counts[0]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
 from django.db.models.functions import Now
 
@@ -12,6 +14,8 @@ from apps.releases.marking import mark_good
 from apps.releases.overview import get_production_environments, summarize_environments
 from apps.releases.tracking.live_release import record_went_live
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import load_plan
+from apps.rollbacks.proposals.proposing import prepare_replan
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
@@ -93,11 +97,9 @@ def test_error_and_incident_page_explain_missing_target(after_rollback: Scenario
     assert list_preselected_targets(after_rollback) == []
     browser, url = sign_in(after_rollback.rae), after_rollback.incident.get_absolute_url()
     assert "The portal is measuring the outcome of RB-1" in browser.get(url).text
-    assert "The portal is measuring the outcome of RB-1" in get_form_html(after_rollback)
 
     assess_at(Rollback.objects.get(), 3600)
     assert ROLLED_BACK_MESSAGE in browser.get(url).text
-    assert "is measuring" not in get_form_html(after_rollback)
 
 
 def test_finished_run_says_nothing_about_a_later_release(scenario: Scenario) -> None:
@@ -120,7 +122,7 @@ def test_choosing_rolled_back_release_requires_reason_shown_to_approvers(after_r
     assert response.status_code == 201
     page = sign_in(after_rollback.ava).get(f"/rollbacks/{response.json()['id']}/").content.decode()
     assert ROLLED_BACK_MESSAGE in page
-    assert "Reason for selecting it: Only v2.30.4 has the new login" in page
+    assert "Reason for selecting v2.31.0: Only v2.30.4 has the new login" in page
 
 
 def test_release_is_target_again_after_being_marked_good(older_release: Deployment, after_rollback: Scenario) -> None:
@@ -169,3 +171,37 @@ def test_deploy_gate_blocks_other_releases_during_roll_forward(after_rollback: S
     assert "deploying a fix" not in get_block_reasons(after_rollback.bad.version.removeprefix("v"))
     assert after_rollback.run(run).state == "succeeded"
     assert "deploying a fix" not in get_block_reasons("v2.32.0")
+
+
+def test_roll_forward_states_the_earlier_rollback_once(after_rollback: Scenario) -> None:
+    run = after_rollback.propose(FORWARD_PLAYBOOK, after_rollback.bad)
+    risks = sign_in(after_rollback.ava).get(run.get_absolute_url()).context["decision"].risks.items
+    texts = [f"{risk.headline} {risk.detail}" for risk in risks]
+    assert sum("rolled back by RB-1" in text for text in texts) == 1, texts
+
+
+def test_variable_that_an_earlier_rollback_restored_is_not_said_to_keep_its_value(scenario: Scenario) -> None:
+    between = DeploymentFactory(environment=scenario.environment, version="v2.30.5", env_changes=["DATABASE_URL"])
+    rows = Deployment.objects.filter(pk=between.pk)
+    rows.update(deployed_at=scenario.good.deployed_at + timedelta(minutes=1))
+    assert "DATABASE_URL" in " ".join(load_plan(scenario.propose(ONLY_HOSTING))["stays"])
+
+    rows.update(rolled_back_by="Rae", rolled_back_at=scenario.good.deployed_at + timedelta(minutes=2))
+    assert b"DATABASE_URL" not in prepare_replan(Rollback.objects.get(), by=scenario.rae).draft.canonical
+
+
+def test_plan_states_a_problem_that_began_while_its_unverified_target_was_live(scenario: Scenario) -> None:
+    def list_codes() -> list[str]:
+        return [finding.get("code") for finding in prepare_replan(run, by=scenario.rae).draft.findings]
+
+    Deployment.objects.filter(pk=scenario.good.pk).update(good=None)
+    run = scenario.propose(ONLY_HOSTING)
+    assert "target_was_failing" not in list_codes()
+
+    period = scenario.good.live_periods.get()
+    times = dict.fromkeys(["since", "last_seen_at", "until"], period.started_at)
+    figures = {"status": 500, "requests": 5, "failures": 5, "is_repeated": True}
+    scenario.environment.conditions.create(
+        organisation=scenario.organisation, kind="checks", subject="/", live_period=period, figures=figures, **times
+    )
+    assert "target_was_failing" in list_codes()

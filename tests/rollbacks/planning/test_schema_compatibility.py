@@ -163,7 +163,7 @@ def test_incompatible_rollback_requires_explicit_loss_acceptance(scenario: Any) 
     scenario.run(rollback)
     prepared = proposals.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
     self_started = proposals.propose(*prepared)
-    with pytest.raises(InvalidInputError, match="Accept this data loss first"):
+    with pytest.raises(InvalidInputError, match="Accept this first"):
         lifecycle.vote_on_run(
             self_started, Ballot("approve", self_started.plan_hash, confirm="portal"), by=scenario.rae
         )

@@ -19,7 +19,7 @@ from tests.support.clients import sign_in
 
 ADDITIVE = [{"id": "0041", "kind": "additive", "reversible": True}]
 DESTRUCTIVE = [{"id": "0042", "kind": "destructive", "reversible": False}]
-REMARK = "Migrations unknown: v2.30.4 may fail against the current database. Migrations were not reported for v2.31.0."
+REMARK = "Migrations unknown for v2.30.4. Migrations were not reported for v2.31.0."
 
 
 @pytest.mark.parametrize(

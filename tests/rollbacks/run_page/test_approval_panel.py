@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from apps.web.decision_panel import NO_CHANGE, UNKNOWN, DecisionPanel, Facet, Risk, RiskRank, Risks, Signal, Why
-from tests.health.support.evidence import deploy, fail_verification, record_rounds
+from tests.health.support.evidence import deploy, record_rounds
 from tests.incidents.factories import record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.busy_incident import propose_full_rollback
@@ -87,13 +87,14 @@ def test_why_has_the_error_rate_only_while_it_fails(scenario: Scenario) -> None:
     assert get_panel(scenario.ava, rollback).why.signals == (Signal("Error rate", "", "35%"),)
 
 
-def test_why_states_a_failed_verification_if_no_reason_was_given(scenario: Scenario) -> None:
+def test_panel_shows_a_condition_that_began_after_planning(scenario: Scenario) -> None:
     rollback = scenario.propose(ONLY_HOSTING)
+    client = sign_in(scenario.ava)
     assert get_panel(scenario.ava, rollback).why == Why(detail="No reason was given.")
+    assert 'data-part="observed"' not in client.get(rollback.get_absolute_url()).text
 
-    fail_verification(scenario.environment)
-    why = get_panel(scenario.ava, rollback).why
-    assert (why.headline, why.detail) == ("v2.31.0 failed verification.", "")
+    record_probe_round(scenario.environment, failures=20)
+    assert 'data-part="observed"' in client.get(rollback.get_absolute_url()).text
 
 
 def test_approver_of_a_fix_sees_the_error_rate_before_the_live_release(scenario: Scenario) -> None:
@@ -118,3 +119,9 @@ def test_step_that_names_no_flag_changes_none(scenario: Scenario) -> None:
     step = '  - {name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}\n'
 
     assert get_panel(scenario.ava, scenario.propose(ONLY_HOSTING + step)).changes.facets.flags == NO_CHANGE
+
+
+def test_flags_are_omitted_without_a_flag_provider(scenario: Scenario) -> None:
+    scenario.environment.connections.filter(role="flags").delete()
+    facets = get_panel(scenario.ava, scenario.propose(ONLY_HOSTING)).changes.facets
+    assert [label for label, *_ in facets.rows] == ["Code", "Variables", "Database"]

@@ -52,7 +52,6 @@ from rollback_portal.client.watching import run_lines
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.client.support.command_line import run_cli
-from tests.deployments.factories import DeploymentFactory
 from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
@@ -129,20 +128,6 @@ def test_every_channel_names_the_risk_and_offers_the_undo(scenario):
     assert "Action needed</span>" in browser.get("/rollbacks/").text
     assert not passes_gate(run, "v2.31.0")
     assert [step.action for step in propose_undo(run, scenario.rae).steps.all()] == ["promote"]
-
-
-def test_undo_is_not_compared_with_an_older_target(scenario, run):
-    DeploymentFactory(environment=scenario.environment, version="v2.30.3", hours_ago=200, good=True)
-    undo = propose_undo(make_worse(run), scenario.rae)
-    page = sign_in(scenario.rae).get(undo.get_absolute_url()).text
-    assert "Do nothing" in page
-    assert "Roll back further" not in page
-
-
-def test_alternatives_to_an_undo_know_which_release_is_newer(scenario, run):
-    undo = propose_undo(make_worse(run), scenario.rae)
-    this_plan, fix, _ = sign_in(scenario.rae).get(undo.get_absolute_url()).context["alternatives"]
-    assert (this_plan.undo, fix.name) == ("Roll back to v2.30.4 again", "Fix v2.31.0 and roll forward")
 
 
 def test_undo_shows_no_baseline(scenario, run, monkeypatch):

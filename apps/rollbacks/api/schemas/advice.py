@@ -121,7 +121,7 @@ class AdviceResponse(ResponseSchema):
 
     answers: AdviceAnswers
     severity: AdviceSeverity
-    reason: str = Field(description="Why the first option is recommended.")
+    reason: str = Field(description="Names the options that the decision matrix selects. Empty if it selects none.")
     recover_by: PreciseTimestamp
     target: AdviceTarget | None
     options: list[AdviceOption]
@@ -129,17 +129,14 @@ class AdviceResponse(ResponseSchema):
 
     @classmethod
     def from_advice(cls, assessment: IncidentAdvice) -> Self:
-        contrary, target = assessment.contrary_suggestion, assessment.target
+        target = assessment.target
         risk = AdviceTargetRisk.model_validate(assessment.target_risk) if assessment.target_risk else None
-        reason, conflict = assessment.advice.reason, assessment.schema_conflict
-        if conflict and conflict.recommended:
-            reason = f"{conflict.explanation} {reason}"
         return cls(
             answers=AdviceAnswers.model_validate(serialize_answers(assessment.answers)),
             severity=AdviceSeverity.from_advice(assessment),
-            reason=contrary.text if contrary else reason,
+            reason=assessment.matrix_choice,
             recover_by=assessment.recovery_deadline,
             target=AdviceTarget.from_row(target, risk=risk) if target else None,
-            options=[AdviceOption.model_validate(option_as_json(option)) for option in assessment.advice.options],
+            options=[AdviceOption.model_validate(option_as_json(option)) for option in assessment.options],
             html_url=settings.BASE_URL + reverse("rollbacks:advice", args=[assessment.incident.pk]),
         )

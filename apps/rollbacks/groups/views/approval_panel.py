@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
 from apps.approvals.views import add_own_actions, add_vote_form, build_header
-from apps.rollbacks.advice.why import has_evidence
-from apps.rollbacks.diagnosis import Preloaded, diagnose
+from apps.deployments.models import Environment
+from apps.rollbacks.diagnosis import StateReport, load_reports
 from apps.rollbacks.groups.views.progress import GroupProgress
 from apps.rollbacks.presenters import PlanReview
 from apps.rollbacks.views.approval_panel import NO_REASON_MESSAGE, list_dependent_risks
@@ -33,7 +35,7 @@ def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[
             title=progress.title if is_embedded else _describe_state(progress, context),
             reference=Link(f"View {group.reference}", group.get_absolute_url()) if is_embedded else None,
         ),
-        why=Why(detail=ballot["request_reason"] or _describe_failures(progress) or NO_REASON_MESSAGE),
+        why=Why(detail=ballot["request_reason"] or NO_REASON_MESSAGE),
         changes=Changes(facets=Facets() if _has_hidden_members(progress) else merge_facets(progress.members)),
         risks=_build_risks(progress, ballot),
         note=_describe_consequence(progress, ballot) if context["can_approve"] else _describe_status(progress, context),
@@ -50,16 +52,11 @@ def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[
     return add_own_actions(panel, approval_request, viewer, has_voted=ballot["has_voted"])
 
 
-def _describe_failures(progress: GroupProgress) -> str:
-    """Return what fails in each of the visible environments, or ""."""
-    sentences = []
-    for member in progress.members:
-        if not member.health.has_problem:  # saves a query for each healthy environment
-            continue
-        diagnosis = diagnose(member.environment, preloaded=Preloaded(member.health, load_baseline=dict))
-        if has_evidence(diagnosis):
-            sentences.append(f"{member.environment}: {diagnosis.failure_summary.headline}")
-    return " ".join(sentences)
+def list_reports(environments: Sequence[Environment], viewer: Person) -> list[tuple[Environment, StateReport]]:
+    """Return the reports of the environments whose internal information the viewer may see."""
+    visible = [environment for environment in environments if may(viewer, SEE_INTERNAL, environment)]
+    reports = load_reports(visible) if visible else {}
+    return [(environment, reports[environment.pk]) for environment in visible]
 
 
 def _has_hidden_members(progress: GroupProgress) -> bool:

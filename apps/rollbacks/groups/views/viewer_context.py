@@ -25,7 +25,7 @@ from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposa
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
-from apps.rollbacks.groups.views.approval_panel import build_group_panel
+from apps.rollbacks.groups.views.approval_panel import build_group_panel, list_reports
 from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
 from apps.rollbacks.interventions.options import list_options
@@ -71,6 +71,8 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
         vote_url = reverse("rollbacks:create_group_approval", args=[group.pk])
         context["vote_form"] = PanelForm(vote_url, (("plan_hash", group.plan_hash),))
         context["confirmation_name"] = ballot["confirmation_name"]
+        environments = [] if options.is_embedded else [member.environment for member in progress.members]
+        context["reports"] = list_reports(environments, person)
         context["decision"] = build_group_panel(progress, person, context)
     return context
 
