@@ -124,6 +124,6 @@ def test_release_with_unknown_go_live_time_is_not_blamed_by_timing(environment, 
     assert "deployed" not in [mark["kind"] for mark in situation.chart.marks]
 
 
-def test_page_shows_how_soon_after_the_release_the_incident_started(browser_for, ian, environment, incident):
+def test_page_states_no_delay_between_the_release_and_the_incident(browser_for, ian, environment, incident):
     create_live_deployment(environment, "v2", 8.5)
-    assert "The issue started 5m" in browser_for(ian).get(incident.get_absolute_url()).text
+    assert "after v2 went live" not in browser_for(ian).get(incident.get_absolute_url()).text

@@ -28,7 +28,7 @@ WORSE = HELPED | {"verdict": "worse"}
 @pytest.fixture
 def story(environment, monkeypatch):
     """v2 replaced the known-good v1 an hour ago, and a P2 incident is open."""
-    monkeypatch.setattr("apps.rollbacks.diagnosis.table.describe_condition", lambda row: f"{row.kind} fails.")
+    monkeypatch.setattr("apps.rollbacks.diagnosis.table.describe_condition", lambda row, **_: f"{row.kind} fails.")
     create_live_deployment(environment, "v0", 60 * 24 * 901, good=True)
     story = start_story(environment)
     story.history.revision("back-again")
@@ -63,10 +63,10 @@ def read_title(story):
 
 
 def test_outage_and_incident_are_no_evidence_against_a_release(story):
-    for kind in ("checks", "connection", "process", "alert"):
+    for kind in ("checks", "alert"):
         open_condition(story.environment, kind)
     report = read_report(story)
-    assert (len(report.observed), report.changed[-1].text, report.next_step) == (4, "v2 went live.", None)
+    assert (len(report.observed), report.changed[-1].text, report.next_step) == (2, "v2 went live.", None)
 
 
 @pytest.mark.parametrize("kind", ["verification", "smoke_test", "trigger"])
@@ -77,6 +77,25 @@ def test_fault_of_the_live_release_is_rolled_back_unless_a_dependency_fails(stor
 
     open_condition(story.environment, "certificate" if kind == "trigger" else "dependency")
     assert read_title(story) is None
+
+
+def test_trigger_and_report_from_an_outage_of_a_dependency_are_no_evidence_once_it_has_ended(story):
+    Incident.objects.update(severity="P1")
+    open_condition(story.environment, "dependency", ago=3595)
+    Condition.objects.update(until=seconds_ago(2000))
+    open_condition(story.environment, "trigger")
+    assert read_title(story) is None
+
+    Condition.objects.filter(kind="trigger").update(since=seconds_ago(100))
+    assert read_title(story) == "Roll back to v1"
+
+
+def test_condition_that_was_not_seen_lately_is_not_ongoing(story):
+    open_condition(story.environment, "checks")
+    assert read_report(story).observed[0].is_ongoing
+    seen_at = seconds_ago(2900)
+    Condition.objects.update(last_seen_at=seen_at)
+    assert [(row.at, row.is_ongoing) for row in read_report(story).observed] == [(seen_at, False)]
 
 
 def test_trigger_that_was_met_before_the_release_is_no_evidence_against_it(story):
@@ -140,7 +159,10 @@ def test_rollback_that_helped_is_followed_by_resolving_and_then_by_the_fix(story
     Deployment.objects.filter(version="v2").update(rolled_back_by=run.reference, rolled_back_for_incident=True)
     assert read_title(story) is None
 
-    Condition.objects.update(until=seconds_ago(3300))
+    Condition.objects.update(until=seconds_ago(3300), figures={"ending": "removed"})
+    assert read_title(story) is None
+
+    Condition.objects.update(figures={"ending": "recovered"})
     report = read_report(story)
     assert (report.next_step.title, [action.run_id for action in report.done]) == ("Resolve the incident", [run.pk])
     assert "v1 went live again." not in [change.text for change in report.changed]

@@ -6,7 +6,8 @@ import pytest
 
 from apps.core.clock import frozen_at
 from apps.incidents import lifecycle
-from apps.incidents.causes import get_failure_start
+from apps.incidents.api.schemas import IncidentResponse
+from apps.incidents.causes import PresentFailure, get_failure_start, list_causes
 from apps.incidents.impact import add_environments, focus_on_environment
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
@@ -21,6 +22,24 @@ from tests.support.targets import get_default_target
 @pytest.fixture
 def story(environment):
     return start_story(environment)
+
+
+def read_causes(story):
+    suspects = IncidentResponse.from_model(story.reload()).suspects
+    return [(suspect.version, suspect.reason, suspect.confirmed) for suspect in suspects]
+
+
+def test_timing_names_no_cause_but_a_person_does(story, ian):
+    assert read_causes(story) == []
+    lifecycle.identify(story.incident, by=ian, suspect=story.get("v2"))
+    assert read_causes(story) == [("v2", "v2 was identified as the cause.", True)]
+
+
+def test_release_that_failed_and_was_replaced_before_the_incident_is_no_cause(environment):
+    DeploymentFactory(environment=environment, version="v1", hours_ago=3)
+    environment.deployments.filter(version="v1").update(verification_state="failed")
+    DeploymentFactory(environment=environment, version="v2", hours_ago=2)
+    assert list_causes(environment, PresentFailure(seconds_ago(60), seconds_ago(50))) == []
 
 
 def test_report_about_a_verified_release_suggests_rolling_it_back(story):
@@ -77,7 +96,7 @@ def test_later_release_that_fails_is_the_suspect_and_a_verified_fix_the_target(s
     story.fail()
     assert story.read() == ("v5", "roll_back_code")
     assert [suspect.deployment.version for suspect in list_suspects(story.incident)] == ["v5", "v4"]
-    assert get_recent_changes(story.incident).suggestion.reason == "A new failure started when v5 went live."
+    assert read_causes(story) == [("v5", "v5 failed verification.", False)]
     assert get_default_target(story.environment, get_failure_start(story.incident)) == fix
 
 

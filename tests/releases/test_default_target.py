@@ -203,7 +203,7 @@ def test_cause_named_later_excludes_a_verified_release_until_corrected(productio
 
     assert client.post(url, {}, "application/json").status_code == 409
     assert get_default(production) == "v1"
-    assert client.post(url, {"suspect": None}, "application/json").json()["suspect"]["confirmed"] is False
+    assert client.post(url, {"suspect": None}, "application/json").json()["suspect"] is None
     assert get_default(production) == "v2"
 
 

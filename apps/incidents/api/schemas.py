@@ -11,7 +11,7 @@ from pydantic import Field
 
 from apps.accounts.permissions import get_visibility
 from apps.health.status import get_health
-from apps.incidents.causes import get_present_failure, rank_suspects
+from apps.incidents.causes import get_present_failure, list_causes
 from apps.incidents.duplicates import list_duplicates
 from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.affected import get_affected_names, list_component_marks
@@ -76,7 +76,7 @@ class IncidentSuspect(IncidentRelease):
 
     reason: str
     confirmed: bool = Field(
-        description="Whether a user identified it as the cause. Otherwise it is suspected by timing."
+        description="Whether a user identified it as the cause. Otherwise it failed verification or its rollout."
     )
 
 
@@ -178,7 +178,9 @@ class IncidentResponse(IncidentSummaryResponse):
     """An incident as a caller with internal access sees it."""
 
     suspect: IncidentSuspect | None = Field(description="The first of `suspects`.")
-    suspects: list[IncidentSuspect] = Field(description="Ranked by the evidence against them, strongest first.")
+    suspects: list[IncidentSuspect] = Field(
+        description="The release that a user identified as the cause, then those that failed during the incident."
+    )
     error_percent: float | None = Field(description="The current error rate. Null without a recent measurement.")
     recovered_at: PreciseTimestamp | None = Field(
         description="When the service recovered, which decides whether the RTO was met. Null until then, even if the "
@@ -200,7 +202,7 @@ class IncidentResponse(IncidentSummaryResponse):
                 reason=suspect.reason,
                 confirmed=suspect.is_named,
             )
-            for suspect in rank_suspects(incident.environment, get_present_failure(incident))
+            for suspect in list_causes(incident.environment, get_present_failure(incident))
         ]
         periods = impact_history.list_visible_periods(incident)
         duplicates = list_duplicates(incident.pk, incident.viewer_visibility)

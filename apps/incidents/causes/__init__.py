@@ -8,7 +8,7 @@ from apps.incidents.causes.failures import (
     get_present_failure,
     is_named_for_present_failure,
 )
-from apps.incidents.causes.ranking import rank_suspects
+from apps.incidents.causes.ranking import list_causes, rank_suspects
 from apps.incidents.causes.release_evidence import get_causes, list_impacts, select_impact_end, select_naming_time
 from apps.incidents.causes.suspects import (
     LIVE,

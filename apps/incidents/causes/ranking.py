@@ -1,4 +1,4 @@
-"""Ranks the releases that may have caused an environment's present failure."""
+"""The releases around an environment's present failure, and those that are known to be at fault."""
 
 from __future__ import annotations
 
@@ -22,11 +22,9 @@ from apps.incidents.causes.suspects import (
     MAX_SUSPECTS,
     GoLive,
     Suspect,
-    describe_changes,
     get_go_live,
 )
 from apps.incidents.models import Incident
-from rollback_portal.sdk.durations import format_duration
 
 
 class Rank(IntEnum):
@@ -36,8 +34,13 @@ class Rank(IntEnum):
     AFTER_FAILURE = 4  # so only if the start time is inaccurate
 
 
+def list_causes(environment: Environment, failure: PresentFailure) -> list[Suspect]:
+    """Return the release that a person identified as the cause, and those that failed during the failure."""
+    return [suspect for suspect in rank_suspects(environment, failure) if suspect.reason]
+
+
 def rank_suspects(environment: Environment, failure: PresentFailure) -> list[Suspect]:
-    """Return the releases that may have caused the failure, the likeliest first.
+    """Return the releases that cannot be ruled out, for safeguards. Show only `list_causes` as causes.
 
     The list is empty if a release that had been working began to fail without a change.
     """
@@ -92,16 +95,13 @@ class _Ranking:
         has_no_rival = all(row is suspect for row in suspects[:1])
         if not (is_still_live and has_no_rival) and not is_named_for_present_failure(incident, self.environment.pk):
             return None
-        if suspect is None:
-            reason = f"{release.version} was manually marked as the cause."
-            suspect = Suspect(release, get_go_live(release, self.failure.started_at), reason)
-        return replace(suspect, is_named=True)
+        suspect = suspect or Suspect(release, get_go_live(release, self.failure.started_at))
+        return replace(suspect, reason=f"{release.version} was identified as the cause.", is_named=True)
 
     def build_suspect(self, row: Candidate) -> Suspect:
-        reason = self._describe_rollout(row) if row.is_unfinished else _describe_timing(row, self.failure)
         was_rolled_back = any(run.previous_id == row.deployment.pk and not run.is_ineffective for run in self.rollbacks)
         has_failed = row.is_unfinished or row.verdict == VerificationState.FAILED or was_rolled_back
-        return Suspect(row.deployment, row.go_live, reason, has_failed=has_failed)
+        return Suspect(row.deployment, row.go_live, self._describe_failure(row), has_failed=has_failed)
 
     def _list_for_first_failure(self) -> list[Candidate]:
         started_at = self.failure.started_at
@@ -178,13 +178,14 @@ class _Ranking:
         tolerance = timedelta() if is_verified_fix else MAX_DETECTION_DELAY
         return Rank.BEFORE_FAILURE if row.live_at <= self.failure.started_at + tolerance else Rank.AFTER_FAILURE
 
-    def _describe_rollout(self, row: Candidate) -> str:
+    def _describe_failure(self, row: Candidate) -> str:
         environment, version = self.environment, row.deployment.version
+        if not row.is_unfinished:
+            was_live = not self.earlier or row.live_at >= self.earlier[0].live_at
+            return f"{version} failed verification." if was_live and row.verdict == VerificationState.FAILED else ""
         if self.failure.closed_at or environment.desired_id != row.deployment.pk:
             return f"The rollout of {version} did not finish."
-        if environment.stuck_reason:
-            return f"The rollout of {version} is stuck. {environment.stuck_reason}"
-        return f"The rollout of {version} began before the issue, and has not finished."
+        return environment.stuck_reason and f"The rollout of {version} is stuck. {environment.stuck_reason}"
 
 
 def _find_named_release(incident: Incident, environment: Environment) -> Deployment | None:
@@ -210,25 +211,3 @@ def _is_restart(deployment: Deployment, previous: Deployment) -> bool:
     configurations = {deployment.configuration, previous.configuration} - {""}
     has_changes = deployment.env_changes or len(configurations) > 1 or set(deployment.flags) - set(previous.flags)
     return deployment.has_same_release(previous) and not has_changes
-
-
-def _describe_timing(row: Candidate, failure: PresentFailure) -> str:
-    """Return a sentence that relates the release's go-live time to the start of the failure."""
-    version, go_live = row.deployment.version, row.go_live
-    seconds = (failure.started_at - go_live.at).total_seconds()
-    event = "went live" if go_live.label == LIVE else "was deployed"
-    subject = "The issue" if failure.is_first else "A new failure"
-    if not go_live.is_known:
-        reason = f"{version} was already live when monitoring began, so it is unknown when it went live."
-    elif seconds == 0:
-        reason = f"{subject} started when {version} {event}."
-    elif seconds >= 0:
-        reason = f"{subject} started {format_duration(seconds)} after {version} {event}."
-    else:
-        reason = (
-            f"{version} {event} {format_duration(-seconds)} after the issue started, "
-            "so it can only be the cause if the start time is inaccurate."
-        )
-    if changes := describe_changes(row.deployment):
-        reason += f" The release included {changes}."
-    return reason

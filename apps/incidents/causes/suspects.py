@@ -29,11 +29,14 @@ class GoLive:
 
 @dataclass(frozen=True)
 class Suspect:
-    """A suspected release and the reason. `has_failed` means that more than its timing speaks against it."""
+    """A release that cannot be ruled out. `has_failed` means that more than its timing speaks against it.
+
+    `reason` is set only if a person identified it, or if it failed. It states that fact.
+    """
 
     deployment: Deployment
     go_live: GoLive
-    reason: str
+    reason: str = ""
     has_failed: bool = False
     is_named: bool = False  # by a person, for the present failure
 

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from uuid import UUID
-
-from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
@@ -24,8 +22,11 @@ def load_reports(environments: Iterable[Environment], incident: Incident | None 
 
     It chooses no target, so a faulty release's step is `Advice.REVERT_OR_FIX`. `diagnose` says which of the two.
     """
-    states = load_states(list(environments), incident).values()
-    starts = {state.environment: state.failure_started_at or timezone.now() for state in states}
+    return build_reports(load_states(list(environments), incident).values())
+
+
+def build_reports(states: Collection[State]) -> dict[UUID, StateReport]:
+    starts = {state.environment: state.failure_started_at or state.now for state in states}
     changes = load_changes(starts)
     return {state.environment.pk: _build_report(state, changes[state.environment.pk]) for state in states}
 
@@ -39,7 +40,7 @@ def _build_report(state: State, changes: Sequence[Change]) -> StateReport:
     ]
     actions = {run: action for run in runs if (action := describe_action(run))}
     return StateReport(
-        observed=tuple(observe(condition) for condition in state.conditions),
+        observed=tuple(observe(condition, state) for condition in state.conditions),
         changed=tuple(
             Observation(change.at, change.text)
             for change in changes
@@ -53,7 +54,7 @@ def _build_report(state: State, changes: Sequence[Change]) -> StateReport:
 def _is_response(run: Rollback, state: State) -> bool:
     if any(run.incident_id == row.incident.pk for row in state.incidents):
         return True
-    return _is_before(state.failure_started_at, run.finished_at or timezone.now())
+    return _is_before(state.failure_started_at, run.finished_at or state.now)
 
 
 def _has_made(run: Rollback, change: Change) -> bool:

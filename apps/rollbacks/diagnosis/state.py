@@ -9,14 +9,27 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Case, CharField, Exists, F, OuterRef, Q, Subquery, When, Window, prefetch_related_objects
+from django.db.models import (
+    Case,
+    CharField,
+    Exists,
+    F,
+    Max,
+    OuterRef,
+    Q,
+    Subquery,
+    When,
+    Window,
+    prefetch_related_objects,
+)
 from django.db.models.functions import Cast, RowNumber
+from django.utils import timezone
 
 from apps.core.array_lookups import match_ids
 from apps.deployments.events import MARKED_UNFIT
 from apps.deployments.models import Deployment, Environment
 from apps.health.conditions import list_open_conditions
-from apps.health.models import Condition, ConditionKind
+from apps.health.models import ENDING_KEY, Condition, ConditionEnding, ConditionKind
 from apps.incidents.causes import get_present_failure, select_naming_time
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
@@ -29,6 +42,7 @@ from apps.timeline.clock_state import adjust_time
 from apps.timeline.models import Event
 
 MAX_RUNS = 10
+EXTERNAL_KINDS = (ConditionKind.DEPENDENCY, ConditionKind.CERTIFICATE)
 # These end only when the service is measured without the fault, and not because its release was replaced.
 MEASURED_KINDS = (ConditionKind.CHECKS, ConditionKind.CONNECTION)
 
@@ -48,7 +62,9 @@ class State:
     """What the table of next steps reads about one environment. Runs are newest first."""
 
     environment: Environment
+    now: datetime
     conditions: Sequence[Condition] = ()
+    external_ended_at: datetime | None = None  # the last outage of a dependency or the certificate
     open_runs: Sequence[Rollback] = ()
     approved_runs: Sequence[Rollback] = ()
     recovered_run_ids: Collection[UUID] = ()  # a measured condition that was open at their approval has ended
@@ -64,9 +80,10 @@ class State:
 def load_states(environments: Sequence[Environment], incident: Incident | None = None) -> dict[UUID, State]:
     """`incident` matters only if it is a drill, which counts for no other reader."""
     prefetch_related_objects(environments, "live", "desired")
-    environment_ids = [environment.pk for environment in environments]
+    environment_ids, now = [environment.pk for environment in environments], timezone.now()
     conditions, runs = list_open_conditions(environment_ids), _load_runs(environments)
     incidents, marks = _group_incidents(environment_ids, incident), _load_bad_marks(environments)
+    external_ends = _load_external_ends([pk for pk in environment_ids if conditions[pk] or incidents[pk]])
     proposals = [run for run in runs if run.state == RollbackState.AWAITING_APPROVAL and not run.is_outdated]
     open_ids = {run.pk for run in proposals} - describe_new_verdicts(proposals).keys()
     runs_by_environment = defaultdict(list)
@@ -78,7 +95,9 @@ def load_states(environments: Sequence[Environment], incident: Incident | None =
         approved_runs = [run for run in own_runs if run.approved_at]
         states[environment.pk] = State(
             environment,
+            now,
             conditions[environment.pk],
+            external_ends.get(environment.pk),
             open_runs=[run for run in own_runs if run.state in ACTIVE_STATES or run.pk in open_ids],
             approved_runs=sorted(approved_runs, key=lambda run: adjust_time(run.approved_at), reverse=True),
             recovered_run_ids={run.pk for run in approved_runs if run.has_ended_condition},
@@ -86,6 +105,11 @@ def load_states(environments: Sequence[Environment], incident: Incident | None =
             marked_bad_at=marks.get(environment.pk),
         )
     return states
+
+
+def _load_external_ends(environment_ids: list[UUID]) -> dict[UUID, datetime | None]:
+    conditions = Condition.objects.filter(environment__in=environment_ids, kind__in=EXTERNAL_KINDS)
+    return {pk: adjust_time(until) for pk, until in conditions.values_list("environment").annotate(Max("until"))}
 
 
 def _load_runs(environments: Sequence[Environment]) -> list[Any]:
@@ -98,6 +122,7 @@ def _load_runs(environments: Sequence[Environment]) -> list[Any]:
     ended_conditions = Condition.objects.filter(
         environment=OuterRef("environment"),
         kind__in=MEASURED_KINDS,
+        figures__contains={ENDING_KEY: ConditionEnding.RECOVERED},
         since__lte=OuterRef("approved_at"),
         until__gt=OuterRef("approved_at"),
     )

@@ -6,22 +6,22 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment, RunPurpose
-from apps.health.conditions import describe_condition
+from apps.health.conditions import describe_condition, is_current
 from apps.health.models import Condition, ConditionKind
 from apps.incidents.causes import MAX_DETECTION_DELAY
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Severity
 from apps.rollbacks.diagnosis.recommendation import Advice
-from apps.rollbacks.diagnosis.state import OpenIncident, State
+from apps.rollbacks.diagnosis.state import EXTERNAL_KINDS, OpenIncident, State
 from apps.rollbacks.diagnosis.statements import NextStep, Observation, Rule
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import can_undo
+from apps.rollbacks.planning.recent_changes import RECOVERY_PERIOD
 from apps.rollbacks.states import PROGRESSING_STATES, RollbackState
 from apps.timeline.clock_state import adjust_time
 
 MAX_REPORT_DELAY = timedelta(days=1)  # a report within this time of a release counts against it
 URGENT_SEVERITIES = (Severity.P0, Severity.P1)
-EXTERNAL_KINDS = (ConditionKind.DEPENDENCY, ConditionKind.CERTIFICATE)
 VERDICT_KINDS = (ConditionKind.VERIFICATION, ConditionKind.SMOKE_TEST)
 # These stay open after a remedy, whether or not it has worked.
 LASTING_KINDS = (*VERDICT_KINDS, ConditionKind.USER_REPORT)
@@ -37,8 +37,11 @@ def select_next_step(state: State) -> NextStep | None:
     return _revert_release(state) or _finish_recovery(state)
 
 
-def observe(condition: Condition) -> Observation:
-    return Observation(condition.since, describe_condition(condition), is_ongoing=True, condition_id=condition.pk)
+def observe(condition: Condition, state: State) -> Observation:
+    """State a condition that has not been seen lately in the past tense, with the time of its last sighting."""
+    is_ongoing = is_current(condition, state.environment, state.now)
+    at = condition.since if is_ongoing else condition.last_seen_at
+    return Observation(at, describe_condition(condition, is_current=is_ongoing), is_ongoing, condition.pk)
 
 
 def _follow_open_run(state: State) -> NextStep | None:
@@ -86,7 +89,7 @@ def _iter_evidence(state: State, release: Deployment) -> Iterator[Observation]:
     """Yield what speaks against the release, the strongest first."""
     environment, version = state.environment, release.version
     if not _was_restored(state, release):  # a failure that outlasts a rollback is no evidence against its target
-        yield from (observe(row) for row in state.conditions if _is_fault_of(row, state, release))
+        yield from (observe(row, state) for row in state.conditions if _is_fault_of(row, state, release))
         # The verdict outlasts its condition if the release was replaced, and has gone live again.
         if release.has_failed_verification and not release.good and environment.live_since:
             yield Observation(environment.live_since, f"{version} is live, and has failed verification.")
@@ -107,8 +110,14 @@ def _is_fault_of(condition: Condition, state: State, release: Deployment) -> boo
     if release != environment.live:
         return False
     if condition.kind == ConditionKind.TRIGGER:
-        return environment.live_since is None or condition.since >= environment.live_since
+        is_under_release = environment.live_since is None or condition.since >= environment.live_since
+        return is_under_release and not _follows_external_outage(state, condition.since)
     return condition.kind in VERDICT_KINDS
+
+
+def _follows_external_outage(state: State, started_at: datetime) -> bool:
+    """Return whether a dependency or the certificate has failed since just before that time."""
+    return state.external_ended_at is not None and state.external_ended_at > started_at - RECOVERY_PERIOD
 
 
 def _is_promotion(release: Deployment, suspect: Deployment) -> bool:
@@ -116,20 +125,18 @@ def _is_promotion(release: Deployment, suspect: Deployment) -> bool:
 
 
 def _iter_urgent_reports(state: State, release: Deployment) -> Iterator[Observation]:
-    """Yield people's P0, P1, security and privacy reports from soon after the release went live."""
+    """Yield people's P0, P1 and privacy reports from soon after the release went live."""
     released_at = state.environment.live_since
     if release.already_live_at:
         released_at = release.deployed_at if release.deployed_at < release.already_live_at else None
     if released_at is None:
         return
-    for condition in state.conditions:
-        is_urgent = condition.kind == ConditionKind.USER_REPORT and condition.figures.get("is_urgent")
-        if is_urgent and released_at <= condition.since <= released_at + MAX_REPORT_DELAY:
-            yield observe(condition)
     for row in state.incidents:
         declared_at = adjust_time(row.incident.declared_at)
         is_soon_after = released_at - MAX_DETECTION_DELAY <= row.started_at <= released_at + MAX_REPORT_DELAY
-        if is_soon_after and released_at <= declared_at and (problem := _describe_urgent_problem(row, state)):
+        if not is_soon_after or declared_at < released_at or _follows_external_outage(state, row.started_at):
+            continue
+        if problem := _describe_urgent_problem(row, state):
             yield Observation(declared_at, f"{problem} was reported within a day of {release.version} going live.")
 
 

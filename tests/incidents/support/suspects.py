@@ -6,7 +6,6 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
-from apps.incidents.api.schemas import IncidentResponse
 from apps.incidents.causes import PresentFailure, get_present_failure, rank_suspects
 from apps.incidents.impact import ImpactChange, set_impacts
 from apps.incidents.impact.recovery import record_recoveries
@@ -82,11 +81,9 @@ class Story:
         return self.incident
 
     def read(self):
-        """Return the suspect's version and the suggested action, on which the API must agree."""
+        """Return the suspect's version and the suggested action."""
         changes = get_recent_changes(self.reload())
         version = changes.suspect and changes.suspect.deployment.version
-        api_suspect = IncidentResponse.from_model(self.incident).suspect
-        assert (api_suspect and api_suspect.version) == version
         return version, changes.suggestion.action
 
 
