@@ -1,6 +1,3 @@
-"""Registers this app's hooks with the apps below it."""
+"""Imports the modules that declare this app's event handlers."""
 
-from apps.deployments.services import register_measurement_listener
-from apps.health.conditions.removal import end_unmeasured_conditions
-
-register_measurement_listener(end_unmeasured_conditions)
+from apps.health.conditions import removal

@@ -12,6 +12,7 @@ from apps.health.conditions import CheckFigures, describe_condition, is_current,
 from apps.health.models import ProbeRound
 from apps.health.period_boundaries import start_maintenance
 from apps.portal.database.retention import RETENTION_RULES
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.health.support.evidence import deploy, record_rounds, report_worker, seconds_ago
@@ -156,9 +157,11 @@ def test_removing_the_url_ends_its_conditions_without_a_recovery(environment, ad
     record_rounds(environment, "xxx")
     report_worker(environment, is_crashing=True)
     change_environment(environment, by=admin, verification_minutes=7)
+    consume_events()
     assert environment.conditions.filter(until=None).count() == 2
 
     change_environment(environment, by=admin, public_url="")
+    consume_events()
 
     assert environment.conditions.get(until=None).kind == "process"
     assert not environment.conditions.get(kind="checks").has_recovered
@@ -167,6 +170,7 @@ def test_removing_the_url_ends_its_conditions_without_a_recovery(environment, ad
 def test_removed_path_does_not_fail_again_from_its_earlier_rounds(environment, admin):
     record_rounds(environment, "xxx", ago=10)
     change_environment(environment, by=admin, monitoring=MonitoringChange(paths=["/0"]))
+    consume_events()
     save_round(environment, at=seconds_ago(0), live_since=environment.live_since, requests=1, failures=0)
 
     condition = environment.conditions.get()
@@ -177,6 +181,7 @@ def test_removed_path_does_not_fail_again_from_its_earlier_rounds(environment, a
 def test_archiving_ends_conditions_without_a_recovery(environment, admin):
     record_rounds(environment, "xxx", ago=10)
     archive_environment(environment, by=admin)
+    consume_events()
     record_rounds(environment, "x")  # it was in flight
 
     condition = environment.conditions.get()

@@ -22,7 +22,6 @@ from apps.deployments.services.event_names import get_deployment_names, get_envi
 from apps.deployments.services.lifecycle import change_environment, create_environment, create_service
 from apps.deployments.services.locks import lock_environment
 from apps.deployments.services.lookup import resolve_deployment_id, resolve_environment, resolve_scope, resolve_service
-from apps.deployments.services.measurement_changes import Measured, register_measurement_listener
 from apps.deployments.services.monitoring_settings import (
     apply_change,
     clean_headers,

@@ -19,7 +19,6 @@ from apps.core.hooks import HookList
 from apps.deployments import events, permissions
 from apps.deployments.models import Environment, Service
 from apps.deployments.services.archive_guard import ArchivedError, lock_for_archiving
-from apps.deployments.services.measurement_changes import Measured, notify_measurement_change
 from apps.timeline.audit_log import record_event
 
 MAX_NAMED_BLOCKERS = 5  # in an error message
@@ -65,8 +64,6 @@ def archive_service(service: Service, *, by: Actor) -> None:
     _require_archivable(service, environments, by)
     service.save(update_fields=["archived_at"])
     service.environments.active().update(archived_at=service.archived_at)
-    for environment in environments:
-        notify_measurement_change(environment, removed=list(Measured))
     record_event(events.SERVICE_ARCHIVED, service, by=by, service=service.name)
 
 
@@ -93,7 +90,6 @@ def archive_environment(environment: Environment, *, by: Actor) -> None:
     _require_archivable(environment, [environment], by)
     environment.archived_at = timezone.now()
     environment.save(update_fields=["archived_at"])
-    notify_measurement_change(environment, removed=list(Measured))
     record_event(events.ENVIRONMENT_ARCHIVED, environment, by=by, service=service.name, environment=environment.name)
 
 

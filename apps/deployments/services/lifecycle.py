@@ -38,7 +38,6 @@ from apps.deployments.production.account_history import record_production_accoun
 from apps.deployments.services.archive_guard import require_active_service
 from apps.deployments.services.event_names import get_environment_names
 from apps.deployments.services.locks import lock_environment
-from apps.deployments.services.measurement_changes import Measured, notify_measurement_change
 from apps.deployments.services.monitoring_settings import save_monitoring
 from apps.deployments.services.prerequisites import set_requirement
 from apps.deployments.services.renaming import rename_environment
@@ -199,7 +198,6 @@ def change_environment(
         environment.save(
             update_fields=["kind", "public_url", "version_endpoint", "verification_minutes", "monitoring_revision"]
         )
-        notify_measurement_change(environment, [Measured.PUBLIC_URL] if environment.public_url != old_url else [])
         details: dict[str, DetailValue] = {"changes": ", ".join(changes), "sources": changed_sources}
         if environment.error_threshold_percent != old_threshold:
             details[PREVIOUS_THRESHOLD_KEY] = old_threshold
@@ -303,7 +301,6 @@ def _clear_hosting_state(environment: Environment) -> None:
     environment.waiting_since = None
     environment.has_workers = False
     environment.save(update_fields=["desired", "stuck_reason", "host_report", "waiting_since", "has_workers"])
-    notify_measurement_change(environment, removed=[Measured.HOST])
 
 
 def _set_readiness_requirement(environment: Environment, is_required: bool | None) -> list[str]:

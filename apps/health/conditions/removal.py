@@ -2,25 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from django.db.models import Q
 
-from apps.core.clock import database_now
-from apps.deployments.models import Environment
-from apps.deployments.services import Measured, lock_environment
+from apps.deployments import events
+from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
+from apps.deployments.services import lock_environment
 from apps.health.conditions.rounds import ROUND_KINDS
 from apps.health.conditions.store import end_condition
 from apps.health.definition import list_paths
 from apps.health.models import ConditionEnding, ConditionKind
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 
-def end_unmeasured_conditions(environment: Environment, removed: Collection[Measured]) -> None:
-    """End the conditions of a URL or host that was removed or replaced, and of paths that are no longer checked."""
-    environment = lock_environment(environment)
-    paths = {"", *list_paths(environment)}
-    for condition in environment.conditions.filter(until=None, kind__in=[*ROUND_KINDS, ConditionKind.PROCESS]):
-        if condition.kind == ConditionKind.PROCESS:
-            is_removed = Measured.HOST in removed
-        else:
-            is_removed = Measured.PUBLIC_URL in removed or condition.subject not in paths
-        if is_removed:
-            end_condition(condition, database_now(), ConditionEnding.REMOVED)
+@event_handler(
+    "end unmeasured conditions",
+    events.ENVIRONMENT_CHANGED,
+    events.ENVIRONMENT_ARCHIVED,
+    events.SERVICE_ARCHIVED,
+    eager=True,
+)
+def end_unmeasured_conditions(event: Event) -> None:
+    """End the conditions of an archived environment, a replaced URL or host, and paths that are no longer checked."""
+    sources = event.details.get("sources", ())
+    for row in Environment.objects.filter(Q(pk=event.subject_id) | Q(service=event.subject_id)).order_by("pk"):
+        environment = lock_environment(row)
+        paths = {"", *list_paths(environment)}
+        for condition in environment.conditions.filter(until=None, kind__in=[*ROUND_KINDS, ConditionKind.PROCESS]):
+            if condition.kind == ConditionKind.PROCESS:
+                is_removed = "hosting" in sources
+            else:
+                is_removed = PUBLIC_URL_SOURCE in sources or condition.subject not in paths
+            if environment.archived_at or (is_removed and condition.last_seen_at <= event.occurred_at):
+                end_condition(condition, event.occurred_at, ConditionEnding.REMOVED)
