@@ -1,36 +1,56 @@
-"""Reports a database that is unreachable as a failing dependency."""
+"""Records a database that is unreachable as a condition of the kind `dependency`."""
 
 from __future__ import annotations
 
-from django.db.models.functions import Now
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict
+from datetime import datetime
+
+from django.db.models import QuerySet
 
 from apps.databases.evidence import list_databases
-from apps.databases.models import SchemaSource
-from apps.databases.reading import read_now
+from apps.databases.sources import get_bindings, get_database_key, get_engines
 from apps.deployments.models import Environment
-from apps.releases.dependencies import DependencyFailure
+from apps.health.conditions import DependencyFigures, Lapse, Sighting, record_conditions
+from apps.health.models import Condition, ConditionKind
+
+DATABASE_PREFIX = "database:"
 
 
-def list_outages(environment: Environment) -> list[DependencyFailure]:
-    """Return the latest outage of each database. If it can no longer be checked, only its start is known."""
-    outages = []
-    for database in list_databases(environment.pk):
-        source = database.source
-        if source and source.unreachable_since:
-            ended_at = None if source.is_unreachable else source.recovered_at or source.unreachable_since
-            subject = f"the database “{database.connection.name}”"
-            outages.append(
-                DependencyFailure(subject, source.unreachable_since, ended_at, "is unreachable or refuses connections")
-            )
-    return outages
+def lock_affected(environments: QuerySet[Environment], *, is_unreachable: bool) -> list[Environment]:
+    """Lock and return those whose outages a read can change. Call it before writing to the source."""
+    if not is_unreachable:
+        outages = Condition.objects.filter(
+            kind=ConditionKind.DEPENDENCY, subject__startswith=DATABASE_PREFIX, until=None
+        )
+        environments = environments.filter(pk__in=outages.values("environment"))
+    return list(environments.select_for_update(no_key=True).order_by("pk"))
 
 
-def check_now(environment: Environment) -> bool:
-    """Read the databases, outside a transaction. Return False while a worker reads one that has not failed yet."""
-    in_progress = SchemaSource.objects.filter(
-        connection__uses__environment=environment, claimed_until__gt=Now(), error=""
-    )
-    if in_progress.exists():  # requesting another read could keep a slow database claimed indefinitely
-        return False
-    read_now(environment)
-    return not in_progress.exists()
+def record_outages(environments: Iterable[Environment], at: datetime, *, is_recovery: bool) -> None:
+    """Store which of their databases are unreachable. The caller holds the environments' locks."""
+    for environment in environments:
+        sightings = [
+            Sighting(DATABASE_PREFIX + row.key, row.source.unreachable_since, asdict(DependencyFigures(row.name)))
+            for row in list_databases(environment.pk)
+            if row.source and row.source.is_unreachable and row.source.unreachable_since
+        ]
+        record_conditions(
+            environment, ConditionKind.DEPENDENCY, sightings, at, prefix=DATABASE_PREFIX, is_recovery=is_recovery
+        )
+
+
+def iter_disconnected(conditions: Sequence[Condition], now: datetime) -> Iterator[Lapse]:
+    """Yield the outages of databases that their environment no longer uses."""
+    outages = [row for row in conditions if row.is_open and row.subject.startswith(DATABASE_PREFIX)]
+    if not outages:
+        return
+    bindings = get_bindings().filter(environment__in={row.environment_id for row in outages})
+    in_use = {
+        (binding.environment_id, DATABASE_PREFIX + get_database_key(binding.connection, name))
+        for binding in bindings.select_related("connection__runner")
+        for name in get_engines(binding.connection)
+    }
+    for outage in outages:
+        if (outage.environment_id, outage.subject) not in in_use:
+            yield Lapse(outage, outage.last_seen_at)

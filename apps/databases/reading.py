@@ -13,6 +13,7 @@ from uuid import UUID
 
 from django.db import transaction
 from django.db.models import QuerySet
+from django.db.models.functions import Now
 from django.utils import timezone
 
 from apps.core.leases import Backoff, Lease
@@ -24,7 +25,7 @@ from apps.core.task_isolation import (
     run_phases,
     start_thread,
 )
-from apps.databases import baselines, events, observed_changes, schedule, snapshots
+from apps.databases import baselines, events, observed_changes, outages, schedule, snapshots
 from apps.databases.applied_repairs import track_repairs
 from apps.databases.baselines import BaselineUpdate, SchemaReading
 from apps.databases.models import SchemaSource
@@ -91,6 +92,17 @@ def read_now(environment: Environment) -> None:
     for source_id in set(sources.values_list("pk", flat=True)):
         if lease := schedule.claim(source_id):
             _read(lease)
+
+
+def check_now(environment: Environment) -> bool:
+    """Read the databases, outside a transaction. Return False while a worker reads one that has not failed yet."""
+    in_progress = SchemaSource.objects.filter(
+        connection__uses__environment=environment, claimed_until__gt=Now(), error=""
+    )
+    if in_progress.exists():  # requesting another read could keep a slow database claimed indefinitely
+        return False
+    read_now(environment)
+    return not in_progress.exists()
 
 
 def _read(lease: Lease[SchemaSource]) -> None:
@@ -175,6 +187,7 @@ def _store_success(
     `updates` is keyed by environment ID. The caller must already have stored the schema comparisons.
     """
     source = lease.row
+    affected = outages.lock_affected(environments, is_unreachable=source.is_unreachable)
     delays = [REFRESH_INTERVAL, schedule.get_gate_read_delay(source)]
     delays += [update.next_read_delay for update in updates.values()]
     is_stored = schedule.release(
@@ -192,6 +205,7 @@ def _store_success(
     )
     if not is_stored:  # another worker has taken over the lease
         return
+    outages.record_outages(affected, reading.started_at, is_recovery=True)
     # `source` still holds the values from before this read. A new schema or a recovery affects every environment.
     is_same_schema = source.snapshot_id == reading.snapshot_id and source.database_key == reading.database_key
     has_recovered = source.failure_count > 0
@@ -213,8 +227,10 @@ def _store_failure(lease: Lease[SchemaSource], environments: QuerySet[Environmen
     fields = {"error": str(error), "failure_count": source.failure_count + 1, "is_unreachable": is_unreachable}
     if is_unreachable and not source.has_open_outage:
         fields |= {"unreachable_since": timezone.now(), "recovered_at": None}
+    affected = outages.lock_affected(environments, is_unreachable=is_unreachable)
     # Releasing our lease on the source stores the fields, unless another worker has taken the lease over.
     is_stored = schedule.release(lease, delay=delay, **fields)
+    outages.record_outages(affected, timezone.now(), is_recovery=False)
     # `source` still holds the values from before this read.
     if is_stored and (source.failure_count == 0 or source.is_unreachable != is_unreachable):
         _record_change(environments)

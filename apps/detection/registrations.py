@@ -3,9 +3,11 @@
 from apps.approvals.requests import register_decision_handlers
 from apps.detection import pre_approvals
 from apps.detection.alarms import merging
-from apps.detection.alerts import alert_warnings, ingestion, source_alerts
-from apps.detection.monitors import thresholds
+from apps.detection.alerts import alert_conditions, ingestion, source_alerts
+from apps.detection.monitors import thresholds, trigger_conditions
 from apps.detection.response import wakeups
+from apps.health.conditions import register_lapse_rule
+from apps.health.models import ConditionKind
 from apps.health.status import register_measurement_source
 from apps.incidents.lifecycle import register_merge_handler
 from apps.providers.connections import hook_received
@@ -26,4 +28,6 @@ register_merge_handler(merging.move_signals)
 
 # Pages: the health of each environment.
 register_measurement_source(thresholds.iter_measurements)
-register_measurement_source(alert_warnings.iter_warnings)
+
+register_lapse_rule(alert_conditions.iter_abandoned_alerts, ConditionKind.ALERT)
+register_lapse_rule(trigger_conditions.iter_outdated_readings, ConditionKind.TRIGGER)

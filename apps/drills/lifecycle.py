@@ -100,6 +100,7 @@ def begin(drill: Drill, *, by: Person | System, environment: Environment) -> Dri
         service=environment.service,
         environment=environment,
         summary="This is a drill. No customers are affected.",
+        is_drill=True,
     )
     drill.environment = environment
     drill.started_at = timezone.now()

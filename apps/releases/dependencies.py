@@ -5,20 +5,27 @@ Reads stored results only. A dependency that could not be checked is not failing
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime
+from typing import Any
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import F, Q, QuerySet
 from django.utils.text import capfirst
 
+from apps.core.array_lookups import EqualsAny
 from apps.core.compiled_queries import compiled_query
 from apps.core.hooks import RequiredHook
 from apps.deployments.models import Environment
+from apps.health.conditions import DependencyFigures, list_conditions
+from apps.health.models import Condition, ConditionKind
 from apps.health.status import get_health_by_environment
 from apps.incidents.causes import list_impacts
 from apps.timeline.clock_state import adjust_time
+
+UPSTREAM = "an upstream service"
 
 
 @dataclass(frozen=True)
@@ -36,80 +43,68 @@ class DependencyFailure:
         return f"{capfirst(self.subject)} {'was failing' if self.ended_at else self.problem}."
 
 
-@dataclass(frozen=True)
-class DatabaseMonitor:
-    """The functions of the app that reads databases. `check_now` returns False if a read is still in progress."""
-
-    list_outages: Callable[[Environment], list[DependencyFailure]]
-    check_now: Callable[[Environment], bool]
+_database_check: RequiredHook[Callable[[Environment], bool]] = RequiredHook("database check")
 
 
-_database_monitor: RequiredHook[DatabaseMonitor] = RequiredHook("database monitor")
-
-
-def register_database_monitor(monitor: DatabaseMonitor) -> None:
-    """Register the source of database outages. Call it once, from `registrations.py`."""
-    _database_monitor.set(monitor)
+def register_database_check(check: Callable[[Environment], bool]) -> None:
+    """Register the implementation of `check_databases`. Call it once, from `registrations.py`."""
+    _database_check.set(check)
 
 
 def check_databases(environment: Environment) -> bool:
     """Read the environment's databases now, outside a transaction. Return False if a worker is still reading one."""
-    return _database_monitor.get().check_now(environment)
+    return _database_check.get()(environment)
 
 
-def list_failures(
-    environment: Environment, since: datetime, now: datetime, *, has_databases: bool = True
-) -> list[DependencyFailure]:
-    """Return the outages that continue or ended after `since`, oldest first. `has_databases=False` saves a query."""
-    failures = [
-        *(_database_monitor.get().list_outages(environment) if has_databases else ()),
-        *_list_store_failures(environment, now),
-        *_list_service_failures(environment, since, now),
-    ]
-    failures = [
-        replace(row, started_at=adjust_time(row.started_at), ended_at=adjust_time(row.ended_at)) for row in failures
-    ]
-    overlapping = [failure for failure in failures if failure.ended_at is None or failure.ended_at > since]
-    return sorted(overlapping, key=lambda failure: failure.started_at)
+def list_failures(environment: Environment, since: datetime, now: datetime) -> list[DependencyFailure]:
+    """Return the outages that continue or ended after `since`, oldest first."""
+    conditions = list_conditions([environment.pk], since, now)[environment.pk]
+    failures = [_build_failure(row) for row in conditions if row.kind == ConditionKind.DEPENDENCY]
+    failures += list_upstream_failures([environment], since, now)[environment.pk]
+    return sorted(failures, key=lambda failure: failure.started_at)
 
 
-def _list_store_failures(environment: Environment, now: datetime) -> Iterator[DependencyFailure]:
-    """Yield each data store's latest outage. If the host's report is stale, an open one ends with that report."""
-    host = environment.host_state
-    for store in host.data_stores:
-        if store.failed_at is None:
-            continue
-        is_ongoing = store.problem and host.is_current(now)
-        yield DependencyFailure(
-            subject=f"the data store “{store.name}”",
-            started_at=store.failed_at,
-            ended_at=None if is_ongoing else store.recovered_at or host.reported_at,
-            problem=store.problem,
-        )
+def _build_failure(condition: Condition) -> DependencyFailure:
+    figures = DependencyFigures.from_condition(condition)
+    return DependencyFailure(figures.subject, condition.since, condition.until, figures.state)
 
 
-def _list_service_failures(environment: Environment, since: datetime, now: datetime) -> list[DependencyFailure]:
-    """Return the incidents of the declared dependencies or, without an open one, their breached thresholds."""
-    upstreams = _list_upstream_environments(environment)
-    if not upstreams:
-        return []
-    subject = "an upstream service"
-    failures = []
-    for impacts in list_impacts():
-        overlapping = impacts.filter(Q(impact_end=None) | Q(impact_end__gt=since), environment__in=upstreams)
-        for started_at, ended_at in overlapping.values_list("impact_start", "impact_end"):
-            failures.append(DependencyFailure(subject, started_at, ended_at, "has an open incident", False))
-    has_open_incident = any(failure.ended_at is None for failure in failures)
-    if not has_open_incident and any(
-        health.exceeds_threshold for health in get_health_by_environment(upstreams, now).values()
-    ):
-        failures.append(DependencyFailure(subject, now, problem="is unhealthy", is_data_store=False))
+def list_upstream_failures(
+    environments: Collection[Environment], since: datetime, now: datetime
+) -> dict[UUID, list[DependencyFailure]]:
+    """Return, by environment, its upstream services' incidents or, without an open one, their breached thresholds.
+
+    One query if none has a dependency, and otherwise a number that does not depend on how many there are.
+    """
+    failures: dict[UUID, list[DependencyFailure]] = defaultdict(list)
+    candidates = _fetch_dependency_environments(list({environment.service_id for environment in environments}))
+    upstreams = {environment.pk: _select_upstreams(environment, candidates) for environment in environments}
+    all_upstreams = {upstream for rows in upstreams.values() for upstream in rows}
+    if not all_upstreams:
+        return failures
+    incidents = list(_iter_incidents(all_upstreams, since))
+    with_incident = {pk for pk, failure in incidents if failure.ended_at is None}
+    health = get_health_by_environment([row for row in all_upstreams if row.pk not in with_incident], now)
+    for environment_id, rows in upstreams.items():
+        upstream_ids = {row.pk for row in rows}
+        failures[environment_id] = [failure for pk, failure in incidents if pk in upstream_ids]
+        if upstream_ids.isdisjoint(with_incident) and any(health[pk].exceeds_threshold for pk in upstream_ids):
+            failures[environment_id].append(DependencyFailure(UPSTREAM, now, None, "is unhealthy", False))
     return failures
 
 
-def _list_upstream_environments(environment: Environment) -> list[Environment]:
+def _iter_incidents(upstreams: Collection[Environment], since: datetime) -> Iterator[tuple[UUID, DependencyFailure]]:
+    for impacts in list_impacts():
+        overlapping = impacts.filter(Q(impact_end=None) | Q(impact_end__gt=since), environment__in=upstreams)
+        for pk, start, end in overlapping.values_list("environment", "impact_start", "impact_end"):
+            start, end = adjust_time(start), adjust_time(end)
+            if end is None or end > since:
+                yield pk, DependencyFailure(UPSTREAM, start, end, "has an open incident", False)
+
+
+def _select_upstreams(environment: Environment, candidates: Sequence[Any]) -> list[Environment]:
     """Return each dependency's environment of the same name or, without one, those of the same tier."""
-    candidates = _fetch_dependency_environments(environment.service_id)
+    candidates = [candidate for candidate in candidates if candidate.dependent_id == environment.service_id]
     namesakes = [candidate for candidate in candidates if candidate.name == environment.name]
     matched_service_ids = {namesake.service_id for namesake in namesakes}
     return namesakes + [
@@ -120,5 +115,6 @@ def _list_upstream_environments(environment: Environment) -> list[Environment]:
 
 
 @compiled_query
-def _fetch_dependency_environments(service_id: UUID) -> QuerySet[Environment]:
-    return Environment.objects.filter(service__dependents__service=service_id, archived_at=None)
+def _fetch_dependency_environments(service_ids: list[UUID]) -> QuerySet[Any]:
+    environments = Environment.objects.annotate(dependent_id=F("service__dependents__service"))
+    return environments.filter(EqualsAny("dependent_id", service_ids), archived_at=None)

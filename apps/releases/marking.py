@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from django.db import transaction
 from django.db.models import Q
+from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
@@ -12,6 +13,7 @@ from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Release
 from apps.deployments.services import lock_environment
 from apps.health.assets import accept_broken_assets
+from apps.releases.tracking.conditions import record_live_release
 from apps.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import DetailValue, record_event
 from apps.timeline.event_kinds import ReasonDetails
@@ -27,7 +29,8 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     """
     permissions.may_register(by, deployment).raise_if_denied()
     reason = clean_text(reason, "reason", limit=500)
-    lock_environment(deployment.environment)  # verification locks the live period and the deployment in the other order
+    # Verification locks the live period and the deployment in the other order.
+    environment = lock_environment(deployment.environment)
     deployment = _lock_with_release(deployment)
     verdicts = [
         verdict for verdict in list_release_verdicts(deployment) if verdict.applies_to(deployment.environment_id)
@@ -44,6 +47,7 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     if verdicts:
         details["cleared_in"] = sorted({verdict.environment.name for verdict in verdicts})
     record_event(events.MARKED_GOOD, deployment, details, by=by, reason=reason)
+    record_live_release(environment, timezone.now())
     return deployment
 
 

@@ -31,6 +31,7 @@ from tests.health.support.evidence import fail_verification
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import get_deployment_id
 from tests.support.clients import make_api_client, sign_in
+from tests.support.conditions import record_stored_facts
 
 __all__ = ["allow_loopback", "calm_scenario", "database", "postgres", "run_cli", "scratch_connection", "watch"]
 SERVICE_URL = "/services/portal/"
@@ -203,6 +204,7 @@ def test_flag_is_singled_out_only_if_the_code_had_run_without_it(calm_scenario, 
         passed_verification=state == "verified",
     )
     calm_scenario.bad.live_periods.update(started_at=earlier)
+    record_stored_facts()
     fail(live)
 
     assert read_next_step(calm_scenario.rae)["advice"] == advice

@@ -22,6 +22,7 @@ from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
+from tests.support.conditions import record_stored_facts, store_failed_verdict
 
 
 def list_actions(person):
@@ -49,7 +50,7 @@ def test_problems_are_listed_first(regions, monkeypatch):
     monkeypatch.setattr("apps.dashboard.overview.MAX_LISTED_ENVIRONMENTS", 3)
     unmonitored = EnvironmentFactory(service=eu.service, name="za")
     record_probe_round(us, failures=10)
-    Deployment.objects.filter(pk=eu.live_id).update(verification_state="failed")
+    store_failed_verdict(Deployment.objects.get(pk=eu.live_id))
 
     rows = Overview(eu.organisation_id, FULL_VISIBILITY).environment_rows
 
@@ -140,6 +141,7 @@ def test_query_count_does_not_depend_on_incidents_or_environments(regions, add_r
         for environment in add_regions(regions[0].service, names):
             create_page(IncidentFactory(environment=environment))
         Deployment.objects.filter(version="v3.8.0").update(verification_state="failed")
+        record_stored_facts()
         browser.get("/")
         with CaptureQueriesContext(connection) as queries:
             browser.get("/")

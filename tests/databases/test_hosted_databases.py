@@ -10,7 +10,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.databases import exemptions, outages, reading, schedule
+from apps.databases import exemptions, reading, schedule
 from apps.databases.evidence import Gap, list_databases
 from apps.databases.models import SchemaBaseline, SchemaSource
 from apps.deployments.models import Environment
@@ -162,7 +162,7 @@ def test_failed_read_shows_the_runners_remedy_and_is_no_outage(project):
     project.release("v2")
     assert project.assess(target).evidence.gap == Gap.READ_FAILED
     assert project.failure.message in project.get_fix(target).instruction
-    assert outages.list_outages(project.environment) == []
+    assert not project.environment.conditions.filter(kind="dependency").exists()
 
 
 @pytest.mark.parametrize("has_health_check", [True, False])

@@ -135,7 +135,10 @@ def test_repaired_dependency_is_not_to_be_fixed(calm_scenario, database):
 
 def test_earlier_outage_does_not_make_it_wait(calm_scenario, watch, database):
     an_hour_ago = timezone.now() - timedelta(hours=1)
-    SchemaSource.objects.update(unreachable_since=an_hour_ago, recovered_at=an_hour_ago)
+    for change in (database.disconnect, database.reconnect):
+        change()
+        reading.read_now(calm_scenario.environment)
+    assert calm_scenario.environment.conditions.filter(kind="dependency").update(since=an_hour_ago, until=an_hour_ago)
     assert trigger(calm_scenario, watch).approved_at
 
 

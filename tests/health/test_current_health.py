@@ -35,6 +35,7 @@ from tests.health.support.evidence import (
 )
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
+from tests.support.conditions import store_alert
 
 pytestmark = pytest.mark.core
 
@@ -174,7 +175,7 @@ def test_resolution_ends_a_failed_smoke_test_unless_it_is_a_regression(
 def test_firing_alert_is_not_healthy(environment, incident):
     record_rounds(environment, "...")
     scope = {"organisation": environment.organisation}
-    Alert.objects.create(**scope, connection=ConnectionFactory(**scope), environment=environment, incident=incident)
+    store_alert(**scope, connection=ConnectionFactory(**scope), environment=environment, incident=incident)
     assert get_state_or_warning(environment) == "alert_firing"
     Alert.objects.update(ended_at=timezone.now())
     assert get_state_or_warning(environment) == "in_order"
@@ -189,6 +190,8 @@ def test_firing_alert_is_not_healthy(environment, incident):
     ],
 )
 def test_errors_that_only_metrics_show_count_while_they_are_current(environment, ago, states):
+    environment.live_since = seconds_ago(3 * DAY_SECONDS)
+    environment.save(update_fields=["live_since"])
     record_rounds(environment, "...")
     fail_verification(environment, ago=ago, source="metrics", failures=30)
     assert get_states(environment) == states

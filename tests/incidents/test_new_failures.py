@@ -39,6 +39,7 @@ from tests.health.support.evidence import deploy, fail_verification, record_roun
 from tests.incidents.factories import IncidentFactory
 from tests.incidents.support.suspects import list_suspects
 from tests.metrics.history_builder import HistoryBuilder
+from tests.support.conditions import record_stored_facts
 
 
 @pytest.fixture
@@ -164,6 +165,7 @@ def test_stuck_rollout_is_a_new_failure_but_the_serving_release_stays_recovered(
     stuck = Deployment.objects.get(version="v2")
     Deployment.objects.filter(pk=stuck.pk).update(deployed_at=timezone.now())
     Environment.objects.filter(pk=environment.pk).update(desired=stuck, stuck_reason="The image cannot be pulled.")
+    record_stored_facts()
     observe(incident)
     incident = observe(incident)
     assert incident.state == "investigating"

@@ -18,6 +18,7 @@ from tests.deployments.factories import EnvironmentFactory
 from tests.health.support.evidence import deploy, record_rounds, seconds_ago
 from tests.incidents.factories import create_live_deployment
 from tests.incidents.support.suspects import start_story
+from tests.support.conditions import record_stored_facts
 
 pytestmark = pytest.mark.core
 
@@ -201,6 +202,7 @@ def test_undo_claims_no_fault_in_a_release_that_never_failed(story):
     assert read_title(story) is None
 
     Deployment.objects.filter(version="v2").update(verification_state="failed")
+    record_stored_facts()
     assert read_title(story) == "Deploy a fix"
 
 

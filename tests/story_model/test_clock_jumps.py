@@ -41,6 +41,7 @@ from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.health.support.rounds import save_round
 from tests.story_model.clock import START
+from tests.support.conditions import record_stored_facts
 
 pytestmark = pytest.mark.slow
 
@@ -266,6 +267,7 @@ def test_later_verdict_wins_across_a_jump(clock, environment, steps):
             with transaction.atomic():
                 Deployment.objects.update(verification_state=VerificationState.FAILED)
                 record_event(events.VERIFICATION_FAILED, release, by=SYSTEM, reason="Errors")
+                record_stored_facts()
         if step == steps[0]:
             jump(clock, -ERROR)
         clock.sleep(60)

@@ -110,6 +110,10 @@ class HostState:
         return sorted(name for name, process in self.unstable_processes.items() if process.is_crashing)
 
     @property
+    def has_failing_store(self) -> bool:
+        return any(store.problem for store in self.data_stores)
+
+    @property
     def poll_delay(self) -> timedelta:
         """How much later than usual the next report is due, because of the provider's rate limit.
 

@@ -19,6 +19,7 @@ from apps.detection import events
 from apps.detection.alarms import detections
 from apps.detection.alarms.correlation import CORRELATION_WINDOW, Signal, exceeds_severity_gap
 from apps.detection.alerts import alert_storage
+from apps.detection.alerts.alert_conditions import record_alerts
 from apps.detection.models import Alert, AlertOutcome, AlertRule, IncidentDetection
 from apps.incidents import lifecycle
 from apps.incidents.impact import ImpactChange, get_environment_ids, is_published, mark_affected_again, set_impacts
@@ -101,6 +102,7 @@ def attach_alert(alert_id: UUID, incident: Incident) -> None:
     alert.incident = incident
     alert.outcome = AlertOutcome.INCIDENT
     alert.save(update_fields=["incident", "outcome"])
+    record_alerts(connection, database_now())
     record_alert_event(events.ALERT_FIRED, connection, [alert], incident=incident, url=alert.url)
 
 

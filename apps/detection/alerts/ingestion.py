@@ -27,6 +27,7 @@ from apps.detection import events
 from apps.detection.alarms.correlation import CORRELATION_WINDOW, MAX_EVIDENCE_AGE, MAX_SILENCE
 from apps.detection.alarms.detections import PAGE_REQUESTED, lock_environment, request_batch_pages, request_page
 from apps.detection.alerts import alert_incidents, alert_storage
+from apps.detection.alerts.alert_conditions import record_alerts
 from apps.detection.alerts.alert_incidents import Activation, record_alert_event
 from apps.detection.alerts.alert_rules import RuleMatch, list_rules, match_alert
 from apps.detection.models import Alert, AlertOutcome, AlertRule
@@ -165,6 +166,7 @@ class _Batch:
 
         raised = alert_incidents.activate(self.connection, self.activations, self.now)
         alert_storage.save([*self.previous_firings.values(), *self.rows.values()], self.now)
+        record_alerts(self.connection, self.now)
         for detection, cause in raised:
             request_page(detection, cause.rule.environment, headline=cause.alert.title, alert=cause.alert)
         if self.activations or self.resumed_keys:

@@ -11,14 +11,13 @@ from django.db.models import QuerySet
 from django.urls import reverse
 from django.utils.text import Truncator
 
-from apps.core.array_lookups import EqualsAny
-from apps.core.compiled_queries import compiled_query
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
-from apps.health.models import ReleaseObservation
-from apps.releases.verification import SMOKE_TEST_DETAILS
+from apps.health.conditions import VerificationFigures
+from apps.health.models import ConditionKind, ReleaseObservation
+from apps.releases.verification import is_smoke_test_failure, list_deployment_events
 from apps.timeline.audit_log import get_subject_kind
-from apps.timeline.clock_corrections import annotate_clock_errors, apply_clock_errors, corrected_time
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
 
@@ -41,8 +40,7 @@ class VerificationFailure:
     @classmethod
     def from_event(cls, deployment: Deployment, event: Event) -> VerificationFailure:
         reason = ReasonDetails.parse(event.details).reason
-        is_smoke_test = SMOKE_TEST_DETAILS.items() <= event.details.items()
-        return cls(deployment, event.pk, event.occurred_at, reason, is_smoke_test=is_smoke_test)
+        return cls(deployment, event.pk, event.occurred_at, reason, is_smoke_test=is_smoke_test_failure(event))
 
     @property
     def title(self) -> str:
@@ -70,7 +68,7 @@ def find_failure(deployment: Deployment) -> VerificationFailure | None:
     """Return the deployment's latest verification failure, or None (without a query) if none stands."""
     if not deployment.has_failed_verification:
         return None
-    failures = _list_events(deployment, events.VERIFICATION_FAILED)
+    failures = list_deployment_events(deployment, events.VERIFICATION_FAILED)
     return VerificationFailure.from_event(deployment, failures[-1]) if failures else None
 
 
@@ -88,30 +86,20 @@ def find_live_failure(environment: Environment) -> VerificationFailure | None:
     failure = find_failure(environment.live) if environment.live else None
     if failure is None:
         return None
-    good_marks = _list_events(failure.deployment, events.MARKED_GOOD) if failure.deployment.good else []
+    good_marks = list_deployment_events(failure.deployment, events.MARKED_GOOD) if failure.deployment.good else []
     is_overruled = any(mark.occurred_at > failure.failed_at for mark in good_marks)
     return None if is_overruled else failure
 
 
 def find_first_live_failure(environment: Environment) -> VerificationFailure | None:
-    """Like `find_live_failure`, but return the first failure since it went live, passed or was marked as good.
-
-    Verifying it again therefore neither renews nor replaces the failure to which an automatic rollback responds.
-    A failure that the portal measured takes precedence over a failed smoke test.
-    """
-    latest = find_live_failure(environment)
-    if latest is None:
+    """Return the failure that opened the live release's condition, even if that has aged or was dismissed."""
+    live = environment.live
+    if live is None or not live.has_failed_verification:
         return None
-    live = latest.deployment
-    clearing_events = _list_events(live, events.VERIFIED, events.MARKED_GOOD, events.VERDICT_WITHDRAWN)
-    cleared_times = [event.occurred_at for event in clearing_events if event.occurred_at < latest.failed_at]
-    since = max(filter(None, (environment.live_since, *cleared_times)), default=None)
-    candidates = [
-        VerificationFailure.from_event(live, event)
-        for event in _list_events(live, events.VERIFICATION_FAILED)
-        if since is None or event.occurred_at >= since
-    ]
-    return min(candidates, key=lambda failure: failure.is_smoke_test, default=None)
+    condition = environment.conditions.filter(kind=ConditionKind.VERIFICATION, until=None).first()
+    event_id = VerificationFigures.from_condition(condition).event_id if condition else ""
+    failures = list_deployment_events(live, events.VERIFICATION_FAILED) if event_id else []
+    return next((VerificationFailure.from_event(live, event) for event in failures if str(event.pk) == event_id), None)
 
 
 def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Any]:
@@ -119,23 +107,6 @@ def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Any]:
     return Event.objects.alias(time=corrected_time()).filter(
         organisation_id=deployment.organisation_id,
         subject_kind=get_subject_kind(deployment),
-        subject_id__in=_list_subject_ids(deployment),
+        subject_id__in=[str(pk) for pk in (deployment.pk, *deployment.merged_ids)],
         kind=kind.name,
     )
-
-
-def _list_events(deployment: Deployment, *kinds: EventKind) -> list[Event]:
-    """Like `filter_events`, for several kinds, oldest first. `occurred_at` allows for clock corrections."""
-    names = tuple(kind.name for kind in kinds)
-    return apply_clock_errors(_fetch_events(deployment.organisation_id, _list_subject_ids(deployment), kinds=names))
-
-
-@compiled_query
-def _fetch_events(organisation_id: UUID, subject_ids: list[str], *, kinds: tuple[str, ...]) -> QuerySet[Event]:
-    rows = Event.objects.filter(organisation_id=organisation_id, subject_kind=get_subject_kind(Deployment))
-    rows = rows.filter(EqualsAny("subject_id", subject_ids), kind__in=kinds)
-    return annotate_clock_errors(rows).order_by(corrected_time())
-
-
-def _list_subject_ids(deployment: Deployment) -> list[str]:
-    return [str(pk) for pk in (deployment.pk, *deployment.merged_ids)]

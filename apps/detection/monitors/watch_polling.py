@@ -30,6 +30,7 @@ from apps.detection.monitors.trigger import (
     get_trigger_key,
 )
 from apps.detection.monitors.trigger_baseline import MetricHistory
+from apps.detection.monitors.trigger_conditions import record_triggers
 from apps.detection.monitors.watches import list_triggers
 from apps.detection.response import wake
 from apps.health.periods import Period, get_current_period
@@ -103,4 +104,6 @@ def _store_readings(lease: Lease[Watch], readings: Mapping[str, tuple[Trigger, M
     watch.checked_at = now
     watch.next_check_at = now + POLL_INTERVAL
     watch.save(update_fields=["trigger_states", "metric_histories", "checked_at", "next_check_at"])
+    is_same_period = all(state.period == get_period_key(period) for state in previous_states.values())
+    record_triggers(watch, [trigger for trigger, _ in readings.values()], now, is_recovery=is_same_period)
     return any(state.met for state in (*states.values(), *previous_states.values()))

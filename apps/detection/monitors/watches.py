@@ -16,6 +16,7 @@ from apps.detection import events, pre_approvals
 from apps.detection.models import Watch
 from apps.detection.monitors.measurement import is_readable
 from apps.detection.monitors.trigger import AUTO, MODE_LABELS, get_trigger_key, is_measurable
+from apps.detection.monitors.trigger_conditions import record_triggers
 from apps.detection.pre_approvals import PreApprovalTerms
 from apps.incidents.lifecycle import parse_severity
 from apps.playbooks.definition import Definition, PlaybookKind, Trigger
@@ -69,6 +70,7 @@ def end(watch: Watch, *, by: Person) -> Watch:
     if watch.ended_at is None:
         watch.ended_at = timezone.now()
         watch.save(update_fields=["ended_at"])
+        record_triggers(watch, [], watch.ended_at)
         record_event(events.WATCH_ENDED, watch, by=by, playbook=watch.playbook.name, environment=str(watch.environment))
     return watch
 
@@ -89,6 +91,7 @@ def set_mode(watch: Watch, *, by: Person, key: str, mode: str) -> Watch:
     if watch.modes.get(key, AUTO) != mode:
         watch.modes = {**watch.modes, key: mode}
         watch.save(update_fields=["modes"])
+        record_triggers(watch, [] if watch.ended_at else list_triggers(watch), timezone.now())
         description = trigger.text or describe_trigger(trigger)
         record_event(
             events.TRIGGER_MODE_SET, watch, by=by, trigger=description, environment=str(watch.environment), mode=mode

@@ -7,5 +7,22 @@ from apps.health.conditions.figures import SIGNED_OUT, CheckFigures, EdgeFigures
 from apps.health.conditions.freshness import is_current
 from apps.health.conditions.processes import record_processes
 from apps.health.conditions.rounds import ROUND_KINDS, list_routine_rounds, store_rounds
-from apps.health.conditions.store import Sighting, list_conditions, list_open_conditions, record_conditions
+from apps.health.conditions.signals import (
+    STORE_PREFIX,
+    AlertFigures,
+    DependencyFigures,
+    ReportFigures,
+    RolloutFigures,
+    SmokeTestFigures,
+    TriggerFigures,
+    VerificationFigures,
+)
+from apps.health.conditions.store import (
+    Lapse,
+    Sighting,
+    list_conditions,
+    list_open_conditions,
+    record_conditions,
+    register_lapse_rule,
+)
 from apps.health.conditions.wording import describe_condition

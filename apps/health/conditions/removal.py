@@ -8,11 +8,16 @@ from apps.deployments import events
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.deployments.services import lock_environment
 from apps.health.conditions.rounds import ROUND_KINDS
+from apps.health.conditions.signals import STORE_PREFIX
 from apps.health.conditions.store import end_condition
 from apps.health.definition import list_paths
 from apps.health.models import ConditionEnding, ConditionKind
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
+
+IS_MEASURED = Q(kind__in=[*ROUND_KINDS, ConditionKind.PROCESS, ConditionKind.ROLLOUT]) | Q(
+    kind=ConditionKind.DEPENDENCY, subject__startswith=STORE_PREFIX
+)
 
 
 @event_handler(
@@ -28,8 +33,8 @@ def end_unmeasured_conditions(event: Event) -> None:
     for row in Environment.objects.filter(Q(pk=event.subject_id) | Q(service=event.subject_id)).order_by("pk"):
         environment = lock_environment(row)
         paths = {"", *list_paths(environment)}
-        for condition in environment.conditions.filter(until=None, kind__in=[*ROUND_KINDS, ConditionKind.PROCESS]):
-            if condition.kind == ConditionKind.PROCESS:
+        for condition in environment.conditions.filter(IS_MEASURED, until=None):
+            if condition.kind not in ROUND_KINDS:
                 is_removed = "hosting" in sources
             else:
                 is_removed = PUBLIC_URL_SOURCE in sources or condition.subject not in paths

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from apps.health.conditions import check_wording
+from apps.health.conditions.signals import SIGNAL_TEMPLATES
 from apps.health.models import Condition, ConditionKind
 
-TEMPLATES: Mapping[str, Callable[[Condition], str]] = {}
+TEMPLATES: Mapping[str, Callable[[Condition], str]] = {**SIGNAL_TEMPLATES}
 # These kinds can stay open without being seen, so their templates also have a past tense.
 MEASURED_TEMPLATES: Mapping[str, Callable[[Condition, bool], str]] = {
     ConditionKind.CHECKS: check_wording.describe_checks,

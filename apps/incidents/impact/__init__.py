@@ -45,6 +45,7 @@ from apps.incidents.impact.recovery import (
     list_unconfirmed_environments,
     record_environment_changes,
 )
+from apps.incidents.impact.reports import list_resolution_times
 from apps.incidents.impact.scope import (
     MAX_ENVIRONMENTS,
     add_environments,

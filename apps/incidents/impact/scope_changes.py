@@ -22,6 +22,7 @@ from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import impact_history, new_failures, observations, recovery, scope
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment
+from apps.incidents.impact.reports import record_report
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.timeline.audit_log import record_event
@@ -93,6 +94,8 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     if recovery_changed:
         row.recovered_at = (change.recovered_at or database_now()) if is_recovered else None
     row.save()
+    if recovery_changed:
+        record_report(incident)
     if is_affected_again or has_fix_failed:
         recovery.withdraw(incident, environment.pk)
     has_just_recovered = recovery_changed and is_recovered
@@ -161,6 +164,7 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
         old_primary_row.save()  # a primary environment may have no stored row, but an additional one needs one
     else:
         _drop_environment(incident, previous_environment, by=by)
+    record_report(incident, previous_environment)
     _unassign_commander_without_access(incident, by)
     link_local_rollbacks(incident, [environment])
     return incident

@@ -22,6 +22,7 @@ from apps.incidents.impact import impact_history
 from apps.incidents.impact.affected import mark_affected
 from apps.incidents.impact.breaches import find_measured_start
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
+from apps.incidents.impact.reports import record_report
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.fields import (
@@ -62,6 +63,7 @@ def declare(
     component_impacts: Mapping[UUID, str] | None = None,
     clients: Sequence[Client] = (),
     incident_id: UUID | None = None,
+    is_drill: bool = False,
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
@@ -114,6 +116,8 @@ def declare(
     if resolved_at:
         record_event(events.RESOLVED, incident, by=by, incident=incident)
         record_end_time(incident, by=by)
+    elif not is_drill:
+        record_report(incident)
     return incident
 
 

@@ -37,6 +37,7 @@ from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.reassessments import retain_assessment
 from apps.incidents.impact.recovery import merge_observations
+from apps.incidents.impact.reports import record_report
 from apps.incidents.lifecycle import corrections, fields, operations
 from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
 from apps.incidents.permissions import RULE_FIELDS, may_declare, may_lead, may_reassess
@@ -255,7 +256,10 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
         survivor=survivor.reference,
         withdrawn_duplicates=numbers_with_ruled_out_cause,
     )
-    return scope.lock_incident(survivor)  # already locked; this reloads it with the merged values
+    survivor = scope.lock_incident(survivor)  # already locked; this reloads it with the merged values
+    record_report(duplicate)
+    record_report(survivor)
+    return survivor
 
 
 def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None:

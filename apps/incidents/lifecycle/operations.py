@@ -21,6 +21,7 @@ from apps.incidents.follow_ups import next_step
 from apps.incidents.follow_ups.commitments import list_open_follow_ups, list_open_titles
 from apps.incidents.impact import environment_status, impact_history, recovery, scope
 from apps.incidents.impact.reassessments import retain_assessment, retain_on_resolution
+from apps.incidents.impact.reports import record_report
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.corrections import format_value
 from apps.incidents.lifecycle.fields import (
@@ -114,6 +115,7 @@ def change_severity(
         may_reassess(by, incident).raise_if_denied()
         incident.fallback_severity = ""
         incident.save(update_fields=["fallback_severity"])
+        record_report(incident)
     if old_severity == new_severity:
         if assessor_names or confirms_declaration:
             record_event(events.SEVERITY_CONFIRMED, incident, details, by=by, incident=incident, severity=new_severity)
@@ -123,6 +125,7 @@ def change_severity(
         impact_history.checkpoint(incident)  # so that the new severity applies only from now on
     incident.severity = new_severity
     incident.save(update_fields=["severity"])
+    record_report(incident)
     if incident.resolved_at:  # apply it retroactively, except to environments whose impact was set explicitly
         environment_ids = [row.environment_id for row in scope.list_affected_environments(incident) if not row.impact]
         impact_history.correct_impact(incident, environment_ids)
@@ -144,6 +147,7 @@ def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason
         retain_assessment(incident, by=by)
     incident.privacy_at_risk = at_risk
     incident.save(update_fields=["privacy_at_risk"])
+    record_report(incident)
     risk_label = "at risk" if at_risk else "not at risk"
     reason_suffix = format_reason_suffix(reason)
     record_event(events.PRIVACY_ASSESSED, incident, by=by, incident=incident, whether=risk_label, because=reason_suffix)
@@ -278,6 +282,7 @@ def resolve(
     incident.next_update_at = None
     incident.rto_minutes = incident.service.rto_minutes
     incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at", "rto_minutes"])
+    record_report(incident)
 
     note = clean_multiline_text(note, "note", limit=MAX_TEXT_LENGTH, required=False)
     if note:
@@ -312,6 +317,7 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
     incident.save(update_fields=["state", "resolved_at", "closed_at", "rto_minutes"])
     incident.retained_assessments.in_force().update(expires_at=None)  # or resolving would have confirmed its changes
     recovery.withdraw_on_reopening(incident)
+    record_report(incident)
     record_event(events.NOTE_ADDED, incident, by=by, incident=incident, note=reason)
     record_event(events.REOPENED, incident, by=by, incident=incident)
     return incident

@@ -16,7 +16,9 @@ from apps.core.parsing import ParseError
 from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.whitespace import excerpt
 from apps.deployments.models import Deployment, VerificationState
+from apps.deployments.services import lock_environment
 from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.tracking.conditions import record_live_release
 from apps.web.bulk_import import Column, Row, normalise_heading, read_flag
 
 ChoiceT = TypeVar("ChoiceT", bound=StrEnum)
@@ -139,6 +141,8 @@ def apply_history(deployment: Deployment, history: ImportedHistory, *, is_new: b
             rolled_back_for_incident=is_for_incident,
         )
     Deployment.objects.filter(pk=deployment.pk).update(**values)
+    if ImportedVerdict.VERIFICATION_FAILED in verdicts:
+        record_live_release(lock_environment(deployment.environment), now)
     if is_new and ImportedVerdict.NO_EVIDENCE in verdicts:
         # The time before the import did not make the original eligible, so it must not count here.
         deployment.live_periods.update(serving_since=now)

@@ -34,6 +34,7 @@ from apps.deployments.models import (
 from apps.deployments.services import get_deployment_names, lock_environment
 from apps.health.period_boundaries import find_last_sighting
 from apps.releases.tracking import live_history
+from apps.releases.tracking.conditions import record_live_release
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.pin_approvals import is_redeployment_approved
@@ -276,6 +277,7 @@ def set_live(
     rollback_marks = _list_local_rollback_marks(deployment)
     if rollback_marks and is_redeployment_approved(deployment):
         clear_verdicts(deployment, rollback_marks)
+    record_live_release(environment, timezone.now())
 
 
 def mark_rolled_back_by_run(previous: Deployment, target: Deployment, rollback: Run) -> None:

@@ -28,6 +28,7 @@ from apps.deployments.services import lock_environment
 from apps.health.conditions import record_processes
 from apps.releases.identity.release_identity import has_same_code
 from apps.releases.identity.resolving import find_reported_deployments, is_reported_version
+from apps.releases.tracking.conditions import record_data_stores
 from apps.releases.tracking.configuration import select_current
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_release, store_previous_release
@@ -74,7 +75,10 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     had_problem = bool(locked_env.live_problem or locked_env.live_transition) or locked_env.is_waiting_to_start
     previous_status = get_host_status(locked_env)
     report = _attribute_outage(locked_env, report)
+    had_failing_store = locked_env.host_state.has_failing_store
     _store_host_report(locked_env, report)
+    if had_failing_store or locked_env.host_state.has_failing_store:
+        record_data_stores(locked_env)
     if report.problem or report.live is None:
         if locked_env.is_waiting_to_start:  # its deadline still applies
             save_rollout(locked_env, Rollout(serving=None), report.fetched_at, locked_env.stuck_release)
@@ -268,7 +272,7 @@ def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
         return False
     if report.pinned or environment.open_pins:  # a rollback is blocking new releases
         return False
-    if report.live.waiting_reason or environment.waiting_since:
+    if report.live.waiting_reason or environment.waiting_since or environment.host_state.has_failing_store:
         return False
     if any(process.is_crashing for process in report.live.processes or ()):  # its condition is seen again
         return False

@@ -6,11 +6,13 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from django.db import connection
+from django.utils import timezone
 
 from apps.deployments import events
 from apps.deployments.models import Deployment
-from apps.deployments.services import get_deployment_names
+from apps.deployments.services import get_deployment_names, lock_environment
 from apps.releases.identity.linking import link_deployment
+from apps.releases.tracking.conditions import record_live_release
 from apps.releases.tracking.configuration import record_configuration_change
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -38,6 +40,7 @@ def merge_deployments(survivor: Deployment, duplicate: Deployment) -> bool:
     record_configuration_change(survivor)  # one row may have gone live, and the other have the changed variables
     details = {"reference": survivor.reference, "duplicate": str(duplicate.pk)}
     record_event(events.DEPLOYMENT_MERGED, survivor, details, by=SYSTEM, **get_deployment_names(survivor))
+    record_live_release(lock_environment(survivor.environment), timezone.now())
     return True
 
 

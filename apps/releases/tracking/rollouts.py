@@ -9,6 +9,7 @@ from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.deployments.services import get_deployment_names
 from apps.health.periods import MAX_ROLLOUT_DURATION, MAX_START_UP_DURATION
+from apps.releases.tracking.conditions import record_rollout
 from apps.releases.tracking.release_changes import find_cause
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.durations import format_duration
@@ -46,7 +47,7 @@ def save_rollout(
     elif environment.is_waiting_to_start and rollout.desired is None:  # nothing shows that it has started
         rollout = replace(rollout, desired=environment.live, stuck_reason=environment.stuck_reason)
 
-    incoming = rollout.desired
+    incoming, was_stuck = rollout.desired, bool(environment.stuck_reason)
     stuck_reason = rollout.stuck_reason if incoming else ""
     if environment.waiting_since and incoming == environment.live and not stuck_reason:
         deadline = max(MAX_ROLLOUT_DURATION, timedelta(seconds=environment.monitoring.warm_up_seconds))
@@ -57,6 +58,8 @@ def save_rollout(
         environment.desired = incoming
         environment.stuck_reason = stuck_reason
         environment.save(update_fields=["desired", "stuck_reason"])
+    if stuck_reason or was_stuck:
+        record_rollout(environment, now)
     if incoming and stuck_reason and incoming != previously_stuck_release:
         incident = find_cause(environment, incoming).incident
         names = get_deployment_names(incoming)

@@ -1,102 +1,84 @@
-"""Adds what verification has found to each environment's current health."""
+"""Adds the open conditions, and what verification has found, to each environment's current health."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import Exists, JSONField, Max, OuterRef, Q, QuerySet, Subquery
+from django.db.models import JSONField, Max, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import JSONObject
 
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.core.database_functions import database_function, should_inline
 from apps.deployments import events
-from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, LivePeriod, VerificationState
+from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
 from apps.health.assets import AssetCheck, describe_broken
-from apps.health.models import ReleaseObservation, SmokeTest, SmokeTestState
+from apps.health.conditions import describe_condition, list_open_conditions
+from apps.health.models import ConditionKind, ReleaseObservation
 from apps.health.regressions import measure_regressions
-from apps.health.smoke_tests import describe_result
 from apps.health.status import HealthFinding, HealthWarning
 from apps.health.warning_kinds import WarningKind
-from apps.incidents.models import Incident
-from apps.releases.targets.eligibility import find_marked_good_time
-from apps.releases.verification.smoke_history import list_release_tests, select_standing_results
+from apps.incidents.impact import list_resolution_times
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 MAX_FAILURE_AGE = timedelta(days=1)
 UNVERIFIED_STATES = (VerificationState.PENDING, VerificationState.FAILED, VerificationState.INCONCLUSIVE)
-
-
-@dataclass(frozen=True)
-class Failure:
-    """The latest failure of the live release, or of one that it recently replaced."""
-
-    live: Deployment
-    found_at: datetime
-    observation_id: UUID | None
+WARNING_KINDS: Mapping[str, WarningKind] = {
+    ConditionKind.VERIFICATION: WarningKind.VERIFICATION_FAILED,
+    ConditionKind.SMOKE_TEST: WarningKind.SMOKE_TEST_FAILED,
+    ConditionKind.ALERT: WarningKind.ALERT_FIRING,
+}
 
 
 def iter_findings(environments: Collection[Environment], now: datetime) -> Iterator[HealthFinding]:
-    """Yield a warning for each current failed verification, and a measurement of whatever regressed.
+    """Yield a warning for each failed verification, failed smoke test, firing alert and broken asset.
 
-    A pass or a later known-good mark ends both. Age or a resolved incident ends only the warnings. One query if
-    nothing has failed.
-
-    A broken asset has its own warning, which lasts until it is seen to load or the release is marked as good.
+    Also yield a measurement of whatever regressed in the live release, or in one that it recently replaced, until a
+    pass or a later known-good mark. Two queries if nothing has failed.
     """
     by_id = {environment.pk: environment for environment in environments}
+    for pk, conditions in list_open_conditions(by_id, now).items():
+        for condition in conditions:
+            if kind := WARNING_KINDS.get(condition.kind):
+                yield pk, HealthWarning(kind, describe_condition(condition).rstrip("."), condition.last_seen_at)
+
     suspects = _fetch_suspects(list(by_id), inline=should_inline(len(by_id)))
-    cutoff = now - MAX_FAILURE_AGE
     for live in suspects:
         if live.assets and (faults := AssetCheck.model_validate(live.assets).faults):
             yield live.environment_id, HealthWarning(WarningKind.BROKEN_ASSETS, describe_broken(faults))
-    yield from _iter_smoke_test_warnings([live for live in suspects if live.has_failed_smoke_test], by_id, now)
-    failures = {row.live.environment_id: row for row in _list_failures(suspects, cutoff)}
-    if not failures:
-        return
-    resolved_times = _get_resolution_times([by_id[pk] for pk in failures], cutoff)
-    current = {pk: row for pk, row in failures.items() if row.found_at > (resolved_times.get(pk) or cutoff)}
-    for pk, failure in current.items():
-        if failure.live.has_failed_verification:
-            yield pk, HealthWarning(WarningKind.VERIFICATION_FAILED, f"{failure.live.version} failed verification")
-
-    observed = {row.observation_id: by_id[pk] for pk, row in failures.items() if row.observation_id}
-    for pk, measurement in measure_regressions(observed, now):
-        yield pk, measurement
-        if pk in current and measurement.stale and not measurement.is_within_threshold:
+    regressions = _list_regressions(suspects, now)
+    measurements = list(measure_regressions({row.observation_id: by_id[pk] for pk, row in regressions.items()}, now))
+    yield from measurements
+    unconfirmed = [(pk, row) for pk, row in measurements if row.stale and not row.is_within_threshold]
+    resolution_times = list_resolution_times([pk for pk, _ in unconfirmed], now - MAX_FAILURE_AGE)
+    for pk, measurement in unconfirmed:
+        if regressions[pk].found_at > max([now - MAX_FAILURE_AGE, *resolution_times[pk]]):
             yield pk, HealthWarning(WarningKind.UNCONFIRMED, f"No new data since verification found {measurement.text}")
 
 
-def _iter_smoke_test_warnings(
-    deployments: Sequence[Deployment], environments: Mapping[UUID, Environment], now: datetime
-) -> Iterator[HealthFinding]:
-    """Yield a warning for each smoke test that a live release fails, until it passes or the release is marked as good.
+class Regression(NamedTuple):
+    observation_id: UUID
+    found_at: datetime
 
-    Unless the failure is a regression, the test itself may be at fault, so age or a resolved incident ends it too.
-    """
-    tests = list_release_tests(*deployments) if deployments else []
-    cutoff = now - MAX_FAILURE_AGE
-    for live in deployments:
-        failures = [row for row in select_standing_results(live, tests).values() if row.state == SmokeTestState.FAILED]
-        if not failures:
+
+def _list_regressions(suspects: Sequence[Any], now: datetime) -> dict[UUID, Regression]:
+    """Return, by environment, the latest verdict if it found a regression and no known-good mark has overruled it."""
+    regressions = {}
+    marked_times = _get_good_mark_times([live for live in suspects if live.good and live.verdict])
+    for live in suspects:
+        verdict = live.verdict
+        if not (verdict and verdict["has_regression"] and live.verification_state in UNVERIFIED_STATES):
             continue
-        marked_good_at = find_marked_good_time(live)
-        expired_until = cutoff
-        if not all(test.is_regression for test in failures):
-            resolved_times = _get_resolution_times([environments[live.environment_id]], cutoff)
-            expired_until = resolved_times.get(live.environment_id) or cutoff
-        for test in failures:
-            failed_at = test.finished_at or test.started_at
-            is_overruled = marked_good_at is not None and marked_good_at >= failed_at
-            if not is_overruled and (test.is_regression or failed_at > expired_until):
-                text = f"{test.subject} {describe_result(test, live.version, now)}"
-                yield live.environment_id, HealthWarning(WarningKind.SMOKE_TEST_FAILED, text, failed_at)
+        found_at = datetime.fromisoformat(verdict["at"])
+        replaced_at = datetime.fromisoformat(verdict["replaced_at"]) if verdict["replaced_at"] else now
+        if now - replaced_at < MAX_FAILURE_AGE and marked_times.get(str(live.pk), found_at) <= found_at:
+            regressions[live.environment_id] = Regression(UUID(verdict["id"]), found_at)
+    return regressions
 
 
 @database_function(Deployment, JSONField())
@@ -119,53 +101,14 @@ def _select_broken_assets() -> Subquery:
 
 @compiled_query
 def _fetch_suspects(environment_ids: list[UUID], *, inline: bool) -> QuerySet[Any]:
-    """Return the live deployments that may have a failure, a failed smoke test or a broken asset, with each."""
+    """Return the live deployments that may have a regression or a broken asset, with each."""
     live = Deployment.objects.filter(pk__in=Environment.objects.filter(match_ids("pk", environment_ids)).values("live"))
     if inline:
         live = live.annotate(verdict=_select_latest_verdict.inline(), assets=_select_broken_assets.inline())
     else:
         live = live.annotate(verdict=_select_latest_verdict(), assets=_select_broken_assets())
-    failed_tests = SmokeTest.objects.filter(
-        Q(live_period__deployment=OuterRef("pk")) | Q(live_period__deployment__release=OuterRef("release")),
-        live_period__environment=OuterRef("environment"),
-        state=SmokeTestState.FAILED,
-    )
-    live = live.annotate(has_failed_smoke_test=Exists(failed_tests))
-    has_failure = Q(HAS_FAILED_VERIFICATION | Q(verdict__has_regression=True), verification_state__in=UNVERIFIED_STATES)
-    return live.filter(has_failure | Q(assets__isnull=False) | Q(has_failed_smoke_test=True))
-
-
-def _list_failures(suspects: Sequence[Any], cutoff: datetime) -> list[Failure]:
-    failures = [failure for live in suspects if (failure := _find_failure(live, cutoff))]
-    marked_times = _get_good_mark_times([failure.live for failure in failures if failure.live.good])
-    return [row for row in failures if marked_times.get(str(row.live.pk), row.found_at) <= row.found_at]
-
-
-def _find_failure(live: Any, cutoff: datetime) -> Failure | None:
-    if live.verification_state not in UNVERIFIED_STATES:
-        return None
-    verdict = live.verdict
-    is_recent = verdict and (not verdict["replaced_at"] or datetime.fromisoformat(verdict["replaced_at"]) > cutoff)
-    if is_recent and verdict["has_regression"]:
-        return Failure(live, datetime.fromisoformat(verdict["at"]), UUID(verdict["id"]))
-    if live.has_failed_verification:  # when it was live before
-        return Failure(live, live.went_live_at or live.deployed_at, None)
-    return None
-
-
-def _get_resolution_times(environments: Sequence[Environment], since: datetime) -> dict[UUID, datetime | None]:
-    """Return when an incident was last resolved in each environment."""
-    rows = _fetch_resolutions([environment.pk for environment in environments], since)
-    return {pk: at for at, *environment_ids in rows for pk in environment_ids if pk}
-
-
-@compiled_query
-def _fetch_resolutions(environment_ids: list[UUID], since: datetime) -> QuerySet[Incident, Any]:
-    incidents = Incident.objects.affecting_ids(environment_ids).filter(
-        resolved_at__isnull=False, marked_resolved_at__gt=since, merged_into=None, drill=None
-    )
-    rows = incidents.values_list("marked_resolved_at", "environment", "affected_environments__environment")
-    return rows.order_by("marked_resolved_at")
+    has_regression = Q(verdict__has_regression=True, verification_state__in=UNVERIFIED_STATES)
+    return live.filter(has_regression | Q(assets__isnull=False))
 
 
 def _get_good_mark_times(deployments: Collection[Deployment]) -> dict[str, datetime]:

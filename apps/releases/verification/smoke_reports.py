@@ -27,6 +27,7 @@ from apps.releases.targets.eligibility import find_marked_good_time
 from apps.releases.tracking.reverification import verify_again
 from apps.releases.verification import interference, observations, verdict_storage
 from apps.releases.verification.baseline import is_faulty
+from apps.releases.verification.conditions import record_release_conditions
 from apps.releases.verification.decision import Verdict
 from apps.releases.verification.smoke_assessment import RERUN_ADVICE
 from apps.releases.verification.smoke_history import list_release_tests, load_standing_results, select_standing_results
@@ -110,6 +111,7 @@ def finish_smoke_test(
         _doubt_release(period, f"{summary} {RERUN_ADVICE}", now)
     elif test.state == SmokeTestState.PASSED:
         _apply_pass(test, now, by=by, previous=previous)
+    record_release_conditions(environment, now)
     return test
 
 
@@ -193,6 +195,7 @@ def _apply_pass(test: SmokeTest, now: datetime, *, by: Actor, previous: SmokeTes
     """
     period, deployment = test.live_period, test.live_period.deployment
     tests = list_release_tests(deployment)
+    record_release_conditions(period.environment, now, is_pass=True)
     if any(run.counts_against_release for run in tests):
         for release_period in _list_release_periods(period):
             _clear_evidence(release_period, tests, now)

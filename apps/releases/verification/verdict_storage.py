@@ -10,13 +10,13 @@ from django.db.models import QuerySet
 from apps.deployments import events
 from apps.deployments.models import Deployment, VerificationState
 from apps.deployments.services import get_deployment_names
-from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation
+from apps.health.models import ReleaseObservation
 from apps.health.symptoms import SymptomKind, list_symptoms
+from apps.releases.verification.conditions import SMOKE_TEST_DETAILS, record_release_conditions
 from apps.releases.verification.decision import Verdict
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_CONTRADICTION_DURATION = timedelta(minutes=2)
-SMOKE_TEST_DETAILS = {"source": SMOKE_TEST_SOURCE}  # in the event of a failure that the portal did not measure
 EVENT_BY_STATE = {
     VerificationState.VERIFIED: events.VERIFIED,
     VerificationState.FAILED: events.VERIFICATION_FAILED,
@@ -53,10 +53,11 @@ def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime, *, 
     deployment.environment = period.environment  # reuse the loaded row
     is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
     is_queued_again = is_live_again and deployment.verification_state == VerificationState.PENDING
-    store(deployment, verdict, now, keep_state=is_queued_again)
+    _save(deployment, verdict, now, keep_state=is_queued_again)
     details = {"reason": verdict.reason, **(SMOKE_TEST_DETAILS if is_smoke_test else {})}
     names = get_deployment_names(deployment)
     record_event(EVENT_BY_STATE[verdict.state], deployment, details, by=SYSTEM, occurred_at=now, **names)
+    record_release_conditions(period.environment, now, is_pass=verdict.state == VerificationState.VERIFIED)
 
 
 def withdraw(observation: ReleaseObservation, reason: str) -> None:
@@ -80,6 +81,12 @@ def _can_be_contradicted(verdict: Verdict) -> bool:
 
 def store(deployment: Deployment, verdict: Verdict, now: datetime, *, keep_state: bool = False) -> None:
     """Store the verdict's evidence on the deployment and, unless `keep_state`, its state and reason."""
+    _save(deployment, verdict, now, keep_state=keep_state)
+    if verdict.state != VerificationState.PENDING:
+        record_release_conditions(deployment.environment, now)
+
+
+def _save(deployment: Deployment, verdict: Verdict, now: datetime, *, keep_state: bool) -> None:
     old_values = [getattr(deployment, name) for name in STORED_FIELDS]
     if verdict.state == VerificationState.VERIFIED:
         deployment.passed_verification, deployment.adverse_evidence_at = True, None

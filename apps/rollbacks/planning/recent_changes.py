@@ -184,7 +184,7 @@ def list_recent_changes(environment: Environment, failure: PresentFailure) -> Re
     cause = rollouts[0] if rollouts else None
     databases = list_databases(environment.pk)
     migrations = list_observed_changes(environment.pk, since, until)[-MAX_CHANGES_PER_SOURCE:] if databases else []
-    outages = list_failures(environment, failure.started_at - MAX_DETECTION_DELAY, now, has_databases=bool(databases))
+    outages = list_failures(environment, failure.started_at - MAX_DETECTION_DELAY, now)
     outages = [outage for outage in outages if outage.started_at <= (failure.resolved_at or now)]
 
     listed = [row for row in rollouts if row is cause or row.suspect.go_live.at >= since]

@@ -1,25 +1,18 @@
 """Helpers shared by `test_failed_verification.py` and related tests."""
 
-from django.db import transaction
-
-from apps.deployments import events
-from apps.deployments.models import Deployment
 from apps.people.roles.changes import create_role, set_grant
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.support.clients import sign_in
+from tests.support.conditions import store_failed_verdict
 
 REASON = "18 of 60 requests failed (30%)."
 
 
 def fail(deployment):
     """Store a failed verdict as the observer does, and run the handlers of its event."""
-    Deployment.objects.filter(pk=deployment.pk).update(verification_state="failed", verification_reason=REASON)
-    deployment = Deployment.objects.get(pk=deployment.pk)
-    details = {"service": deployment.service.name, "environment": deployment.environment.name, "reason": REASON}
-    with transaction.atomic():
-        record_event(events.VERIFICATION_FAILED, deployment, by=SYSTEM, version=deployment.version, **details)
+    deployment = store_failed_verdict(deployment, reason=REASON)
     consume_events()
     return deployment
 

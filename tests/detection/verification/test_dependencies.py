@@ -1,13 +1,15 @@
 """Verification while a dependency is failing."""
 
+from dataclasses import asdict
+
 import pytest
 
 from apps.deployments.models import Deployment
-from apps.health.models import ReleaseObservation
+from apps.health.conditions import DependencyFigures, Sighting, record_conditions
+from apps.health.models import ConditionKind, ReleaseObservation
 from apps.health.window import MINUTE
 from apps.notifications.models import Notification
 from apps.releases import dependencies
-from apps.releases.dependencies import DatabaseMonitor, DependencyFailure
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.configuration import record_configuration_change
 from apps.releases.tracking.live_sync import _serialize_dependency
@@ -16,6 +18,7 @@ from rollback_portal.sdk.capabilities.hosting import DependencyStatus
 from tests.detection.support.messages import queue_messages
 from tests.detection.support.outages import INTERVAL, store_rounds
 from tests.incidents.factories import IncidentFactory
+from tests.support.conditions import record_stored_facts
 
 
 class DataStore:
@@ -30,6 +33,7 @@ class DataStore:
         store = _serialize_dependency(DependencyStatus("db", self.problem), self.report, self.team.now)
         self.report = {"at": self.team.now.isoformat(), "dependencies": [store]}
         self.team.configure(host_report=self.report)
+        record_stored_facts(self.team.environment)
 
     def set(self, problem, *, status):
         self.problem, self.team.site.status = problem, status
@@ -117,13 +121,12 @@ def test_stale_report_is_not_an_ongoing_outage(team, store):
 
 
 def test_database_is_read_before_a_failure_is_stored(team, monkeypatch):
-    outages = []
-
     def read_now(environment):
-        outages.append(DependencyFailure("the database", team.now, problem="is unreachable"))
+        outage = Sighting("orders", team.now, asdict(DependencyFigures("orders")))
+        record_conditions(environment, ConditionKind.DEPENDENCY, [outage], team.now)
         return True
 
-    monkeypatch.setattr(dependencies._database_monitor, "get", lambda: DatabaseMonitor(lambda _: outages, read_now))
+    monkeypatch.setattr(dependencies._database_check, "get", lambda: read_now)
     team.site.status = 500
     team.run(team.deploy("v1"))
     assert list_states() == ["inconclusive", "pending"]

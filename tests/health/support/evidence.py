@@ -11,6 +11,7 @@ from apps.health.symptoms import Symptom
 from apps.releases.tracking.restarts import add_recent_restarts
 from tests.health.support.rounds import save_host_report, save_rounds
 from tests.incidents.factories import create_live_deployment
+from tests.support.conditions import record_stored_facts, store_failed_verdict
 
 
 def seconds_ago(seconds):
@@ -52,7 +53,7 @@ def report_worker(environment, *, is_crashing, restarts=3, ago=0):
 def record_smoke_test(environment, state, *, ago=0, **fields):
     """Store a result on the live release. A failure with a `baseline_version` is a regression."""
     at = seconds_ago(ago)
-    return SmokeTest.objects.create(
+    test = SmokeTest.objects.create(
         organisation_id=environment.organisation_id,
         live_period=environment.live_periods.get(ended_at=None),
         state=state,
@@ -62,6 +63,8 @@ def record_smoke_test(environment, state, *, ago=0, **fields):
         exit_codes=[int(state == "failed")],
         **fields,
     )
+    record_stored_facts(environment)
+    return test
 
 
 def fail_verification(environment, *, ago=0, **sample_fields):
@@ -83,4 +86,4 @@ def fail_verification(environment, *, ago=0, **sample_fields):
         fields = {"organisation_id": environment.organisation_id, "measured_at": at, "requests": 100, **sample_fields}
         observation.samples.create(**fields)
         observation.samples.create(**fields | {"is_baseline": True, "failures": 0, "latency_ms": 50})
-    Deployment.objects.filter(pk=environment.live_id).update(verification_state="failed")
+    store_failed_verdict(Deployment.objects.get(pk=environment.live_id), at=at)

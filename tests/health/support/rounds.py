@@ -4,6 +4,7 @@ from apps.demo.history.probes import replay_rounds
 from apps.deployments.models import Environment
 from apps.health.conditions import record_processes
 from apps.health.models import ProbeRound
+from apps.releases.tracking.conditions import record_data_stores
 
 
 def save_rounds(rounds):
@@ -26,3 +27,4 @@ def save_host_report(environment, report):
     environment.host_report = report
     environment.save(update_fields=["host_report"])
     record_processes(environment)
+    record_data_stores(environment)
