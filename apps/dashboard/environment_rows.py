@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from uuid import UUID
 
@@ -17,21 +17,24 @@ from apps.dashboard.environment_statuses import Status, get_health_status, get_r
 from apps.deployments.models import PURPOSE_FIELDS, Environment, VerificationState
 from apps.health.models import ReleaseObservation
 from apps.health.status import Health
+from apps.health.warning_kinds import HealthState
 from apps.readiness.current import Readiness, get_readiness_by_environment
 from apps.releases.overview import ProductionSummary, summarize_environments
 from apps.releases.targets import TargetStatus
+from apps.rollbacks.advice import get_run_action
 from apps.rollbacks.diagnosis import (
     Advice,
-    Recommendation,
-    StoredDecision,
-    find_decision,
+    NextStep,
+    Rule,
+    StateReport,
     get_overdue_time,
     get_start_blocker,
+    load_reports,
 )
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import needs_fix
 from apps.rollbacks.proposals import get_proposal_url
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState
+from apps.web.decision_panel import Action
 
 RUN_FIELDS = ("number", "state", *PURPOSE_FIELDS, "service", "target", "previous", "approval_request__state")
 RUN_ENVIRONMENT_FIELDS = ("environment__live", "environment__desired", "environment__stuck_reason")  # for `is_outdated`
@@ -39,38 +42,40 @@ RUN_ENVIRONMENT_FIELDS = ("environment__live", "environment__desired", "environm
 
 @dataclass(frozen=True)
 class EnvironmentRow:
-    """One environment. `health`, `rollback`, `decision` and `start_blocker` are empty for a viewer without access."""
+    """One environment. `health`, `rollback`, `report` and `start_blocker` are empty for a viewer without access."""
 
     environment: Environment  # annotated with `verification_ends_at`
     summary: ProductionSummary
     health: Health | None
     readiness: Readiness
     rollback: Rollback | None  # proposed or in progress
-    decision: StoredDecision | None = None
+    report: StateReport
     start_blocker: str = ""  # why a pre-approved rollback would not start
     overdue_since: datetime | None = None  # the last evaluation, if no worker has made the next one
 
     @property
-    def recommendation(self) -> Recommendation | None:
-        return self.decision.recommendation if self.decision else None
+    def next_step(self) -> NextStep | None:
+        return self.report.next_step
 
     @property
-    def other_advice(self) -> str:
-        """The title of the next step if that is not a rollback, or ""."""
-        return self.recommendation.list_label if self.recommendation else ""
+    def shows_next_step(self) -> bool:
+        """Whether a table names the step. The row's button already leads to an open run."""
+        return self.next_step is not None and self.next_step.rule is not Rule.OPEN_RUN
 
     @property
-    def is_fix_advised(self) -> bool:
-        recommendation = self.recommendation
-        return (recommendation is not None and recommendation.advice is Advice.DEPLOY_FIX) or needs_fix(
-            self.environment
-        )
+    def state_url(self) -> str:
+        """The URL of the environment's state panel."""
+        environment = self.environment
+        return reverse("releases:service", args=[environment.service.slug], query={"environment": environment.name})
 
     @property
-    def is_live_in_doubt(self) -> bool:
-        """A run that has started may switch the release before the next poll."""
-        has_started_run = self.rollback is not None and self.rollback.state in EXCLUSIVE_STATES
-        return has_started_run or self.summary.live_status.is_in_doubt
+    def next_step_url(self) -> str:
+        step = self.next_step
+        return get_run_action(step).url if step and step.rule in (Rule.OPEN_RUN, Rule.WORSE_RUN) else self.state_url
+
+    @property
+    def undo_action(self) -> Action | None:
+        return get_run_action(self.next_step) if self.next_step and self.next_step.advice is Advice.UNDO else None
 
     @property
     def has_switch_stopped(self) -> bool:
@@ -84,7 +89,18 @@ class EnvironmentRow:
 
     @property
     def health_status(self) -> Status:
-        return get_health_status(self.environment, self.health, self.summary.live_fault)
+        """Its reason is what was observed, if anything was."""
+        status = get_health_status(self.environment, self.health, self.summary.live_fault)
+        text = " ".join(observation.text for observation in self.report.observed)
+        return replace(status, reason=text, summary=text, has_own_notice=False) if text else status
+
+    @property
+    def health_note(self) -> str:
+        """The reason for the health status, unless the service page has no need for it."""
+        status = self.health_status
+        if status.state == HealthState.HEALTHY:
+            return status.summary
+        return "" if status.has_own_notice else status.reason
 
     @property
     def rollback_status(self) -> Status:
@@ -93,9 +109,9 @@ class EnvironmentRow:
     @property
     def has_rollback_warning(self) -> bool:
         """Whether a table shows a warning in place of the rollback status's reason. Both do not fit on one line."""
-        is_start_blocked = self.start_blocker and not self.decision and not self.rollback
+        is_start_blocked = self.start_blocker and not self.report.observed and not self.rollback
         # A readiness problem is the reason for the state beside it, and also affects a manual rollback.
-        return bool(self.other_advice or self.overdue_since or (is_start_blocked and not self.readiness.problems))
+        return bool(self.shows_next_step or self.overdue_since or (is_start_blocked and not self.readiness.problems))
 
     @property
     def failed_verification_url(self) -> str:
@@ -140,6 +156,9 @@ def build_rows(
     started_last = sorted(rollbacks, key=lambda rollback: rollback.state in EXCLUSIVE_STATES)
     rollback_by_environment = {rollback.environment_id: rollback for rollback in started_last}
 
+    loaded = [summary.environment for summary in summaries]
+    reports = load_reports([row for row in loaded if internal_visibility.includes(get_scope(row))])
+
     rows = []
     for summary in summaries:
         environment = summary.environment
@@ -150,7 +169,7 @@ def build_rows(
             health=health_by_environment[environment.pk] if has_internal_access else None,
             readiness=readiness_by_id[environment.pk],
             rollback=rollback_by_environment.get(environment.pk),
-            decision=find_decision(environment) if has_internal_access else None,
+            report=reports.get(environment.pk, StateReport()),
             start_blocker=get_start_blocker(environment) if has_internal_access else "",
             overdue_since=get_overdue_time(environment) if has_internal_access else None,
         )

@@ -59,7 +59,7 @@ PROBLEM_SUMMARIES = {
 HEALTH_BY_RELEASE_STATUS = {
     TargetStatus.KNOWN_BAD: Status(HealthState.UNHEALTHY, "Release is known bad", has_own_notice=True),
     TargetStatus.ROLLED_BACK: Status(HealthState.UNKNOWN, "Rolled-back release is still live"),
-    TargetStatus.INCIDENT_CAUSE: Status(HealthState.UNKNOWN, "Release is a suspected cause"),
+    TargetStatus.INCIDENT_CAUSE: Status(HealthState.UNKNOWN, "Release was identified as a cause"),
     TargetStatus.VERIFICATION_FAILED: Status(HealthState.UNKNOWN, "Release failed verification"),
     TargetStatus.POSSIBLY_FAULTY: Status(HealthState.UNKNOWN, "Release is possibly faulty"),
 }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Protocol
 from uuid import UUID
@@ -41,10 +41,10 @@ from apps.postmortems.review_requests import list_requested_reviews
 from apps.readiness.links import get_readiness_url
 from apps.readiness.permissions import may_apply_fix
 from apps.readiness.results import NO_TARGET_CODE, ReadinessState
-from apps.rollbacks.diagnosis import Advice, find_response
+from apps.rollbacks.advice import get_run_action
+from apps.rollbacks.diagnosis import Observation, Rule, find_response
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
-from apps.rollbacks.planning import has_newer_release
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import UPDATE_REQUEST_KIND
 from apps.timeline.models import Event
@@ -78,6 +78,7 @@ class Task:
     risk_count: int = 0
     release_change: Rollback | None = None  # the run to approve, if it is a single release switch
     request_ids: Sequence[UUID] = ()  # the approval requests that the vote decides
+    observations: Sequence[Observation] = ()
 
 
 @dataclass(frozen=True)
@@ -114,10 +115,11 @@ class Inbox:
     folded_incidents: list[UnattendedIncident]
     folded_tasks: list[Task]
     outage_pages: Sequence[OutagePage] = ()
+    undo_tasks: Sequence[Task] = ()  # shown before everything else
 
     @property
     def count(self) -> int:
-        return len(self.outage_pages) + len(self.incidents) + len(self.tasks) + self.folded_count
+        return len(self.undo_tasks) + len(self.outage_pages) + len(self.incidents) + len(self.tasks) + self.folded_count
 
     @property
     def folded_count(self) -> int:
@@ -131,26 +133,28 @@ class Inbox:
 def build_inbox(overview: Overview, person: Person, pending_items: Sequence[PendingItem]) -> Inbox:
     """Return the person's to-do list, most urgent first. Without internal access, it has only `pending_items`.
 
-    Pages, handovers, approvals, waiting runs, overdue updates, bad releases and assigned tasks are never folded.
+    Undos, pages, handovers, approvals, waiting runs, the first problems, overdue updates and assigned tasks are
+    never folded.
     """
     requests = [item.approval_request for item in pending_items if item.approval_request]
     pinned_tasks = _list_approvals([request for request in requests if request.incident_id])
     incidents: list[UnattendedIncident] = []
+    undo_tasks: list[Task] = []
     other_tasks: list[Task] = []
     if can_see_internal(person):
         ownership = Ownership(person)
         work = load_personal_work(person)
         incidents = _list_unattended_incidents(overview, person, work["handover_numbers"])
         updates = list(_iter_updates(overview, ownership))
-        outcomes = {task.url: task for task in _iter_outcomes(overview, person)}
-        pinned_tasks += outcomes.values()
-        pinned_tasks += [task for task in _iter_waiting_runs(overview, person) if task.url not in outcomes]
+        undo_tasks = list(_iter_worse_runs(overview, person))
+        undo_urls = {task.url for task in undo_tasks}
+        pinned_tasks += [task for task in _iter_waiting_runs(overview, person) if task.url not in undo_urls]
+        problems = list(_iter_problems(overview, person, undo_tasks + pinned_tasks))
+        pinned_tasks += problems[:MAX_UNFOLDED_ITEMS]
         pinned_tasks += [update for update in updates if update.state == "overdue"]
-        request_ids = {request_id for task in pinned_tasks for request_id in task.request_ids}
-        pinned_tasks += _iter_bad_releases(overview, person, request_ids)
         assigned_tasks, follow_ups = _list_checklist_tasks(overview, ownership)
         pinned_tasks += assigned_tasks
-        other_tasks += _iter_unhealthy_environments(overview, person)
+        other_tasks += problems[MAX_UNFOLDED_ITEMS:]
         other_tasks += _iter_unlisted_problems(overview)
         other_tasks += [update for update in updates if update.state != "overdue"]
         other_tasks += _iter_failing_channels(person)
@@ -176,9 +180,10 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
     pages = _list_outage_pages(overview, person)
     task_limit = max(len(pinned_tasks), MAX_UNFOLDED_ITEMS - len(incidents) - len(pages))
     tasks = pinned_tasks + other_tasks
-    inbox = Inbox(incidents[:incident_limit], tasks[:task_limit], incidents[incident_limit:], tasks[task_limit:], pages)
+    folded_incidents, folded_tasks = incidents[incident_limit:], tasks[task_limit:]
+    inbox = Inbox(incidents[:incident_limit], tasks[:task_limit], folded_incidents, folded_tasks, pages, undo_tasks)
     if inbox.folded_count == 1:  # a control to expand one row would take as much room as the row
-        return Inbox(incidents, tasks, [], [], pages)
+        return Inbox(incidents, tasks, [], [], pages, undo_tasks)
     return inbox
 
 
@@ -231,17 +236,6 @@ def _get_review_label(request: ApprovalRequest) -> str:
     if request.kind == "rollback.start":
         return "Review plan"
     return "Review update" if request.kind == UPDATE_REQUEST_KIND else "Review request"
-
-
-def _iter_outcomes(overview: Overview, person: Person) -> Iterator[Task]:
-    """Yield a task for each rollback that made things worse or did not help."""
-    for row in overview.environment_rows:
-        decision, step = row.decision, row.recommendation
-        if decision is None or step is None or not step.is_about_outcome or step.advice is Advice.AWAIT_OUTCOME:
-            continue
-        if _has_permission(person, PROPOSE, row.environment):
-            subject = f"{row.environment} · {decision.explanation}"
-            yield Task("urgent", decision.title, subject, step.run_url, step.run_label)
 
 
 def _iter_waiting_runs(overview: Overview, person: Person) -> Iterator[Task]:
@@ -309,55 +303,47 @@ def _list_production_rows(overview: Overview) -> list[EnvironmentRow]:
     return [row for row in overview.environment_rows if row.environment.is_production]
 
 
-def _iter_unhealthy_environments(overview: Overview, person: Person) -> Iterator[Task]:
-    """Yield a task for each production environment that is unhealthy and has no open incident."""
+def _iter_worse_runs(overview: Overview, person: Person) -> Iterator[Task]:
+    for row in overview.environment_rows:
+        step = row.next_step
+        if step and step.rule is Rule.WORSE_RUN and _has_permission(person, PROPOSE, row.environment):
+            action, observations = get_run_action(step), (step.evidence, *row.report.observed)
+            yield Task("urgent", step.title, str(row.environment), action.url, action.label, observations=observations)
+
+
+def _iter_problems(overview: Overview, person: Person, listed_tasks: Sequence[Task]) -> Iterator[Task]:
+    """Yield a task for each production environment with a problem, unless its run is already listed."""
+    listed_urls = {task.url for task in listed_tasks}
+    request_ids = {request_id for task in listed_tasks for request_id in task.request_ids}
     for row in _list_production_rows(overview):
-        environment = row.environment
-        health = row.health or overview.health[environment.pk]
-        is_undeclared = health.is_failing and environment.pk not in overview.affected_ids
-        if is_undeclared and _has_permission(person, DECLARE, environment):
-            url = reverse("incidents:new", query={"environment": str(environment.pk)})
-            detail = row.health.text if row.health else ""  # it can name internal processes
-            yield Task("urgent", f"{environment} is unhealthy", detail, url, "Declare incident")
+        if row.next_step_url in listed_urls or (row.rollback and row.rollback.approval_request_id in request_ids):
+            continue
+        if task := _build_problem_task(overview, person, row):
+            yield task
 
 
-def _iter_bad_releases(overview: Overview, person: Person, listed_request_ids: set[UUID]) -> Iterator[Task]:
-    """Yield a task for each bad release that is live in production, unless its rollback's approval is listed."""
-    rows_by_release: dict[UUID, list[EnvironmentRow]] = defaultdict(list)
-    production_rows = _list_production_rows(overview)
-    # List the environments that have an open incident first.
-    sorted_rows = sorted(production_rows, key=lambda row: 0 if row.environment.pk in overview.affected_ids else 1)
-    for row in sorted_rows:
-        deployment = row.summary.live
-        if row.rollback and row.rollback.approval_request_id in listed_request_ids:
-            continue
-        if row.recommendation and row.recommendation.is_about_outcome:  # another rollback is not the next step
-            continue
-        if deployment and row.summary.live_fault and _has_permission(person, PROPOSE, row.environment):
-            release_id = deployment.release_id or deployment.pk  # a deployment may not be linked to a release yet
-            rows_by_release[release_id].append(row)
-    for release_id, release_rows in rows_by_release.items():
-        rows = [row for row in release_rows if not row.rollback] or release_rows
-        first_row = rows[0]
-        is_in_doubt = all(row.is_live_in_doubt for row in rows)
-        title = f"Bad release {first_row.summary.live} {'may still be' if is_in_doubt else 'is'} live"
-        names = ", ".join(row.environment.name for row in rows)
-        subject = f"{first_row.environment.service.name} {names}"
-        if run := first_row.rollback:
-            subject = f"{subject} · {first_row.other_advice}" if first_row.other_advice else subject
-            yield Task("open", title, subject, run.get_absolute_url(), f"View {run.reference}")
-        elif all(row.is_fix_advised for row in rows) and has_newer_release(first_row.environment):
-            url = reverse("rollbacks:roll_forward", args=[first_row.environment.pk])
-            yield Task("urgent", title, subject, url, "Deploy a fix")
-        elif all(row.other_advice or row.is_fix_advised for row in rows):
-            advice = first_row.other_advice or "Deploy a fix"
-            url = reverse("releases:service", args=[first_row.environment.service.slug])
-            yield Task("urgent", title, f"{subject} · {advice}", url, "View next step")
-        elif len(rows) > 1:
-            url = reverse("rollbacks:new", query={"release": str(release_id)})
-            yield Task("urgent", title, subject, url, "Roll back")
-        else:
-            yield Task("urgent", title, subject, first_row.proposal_url, "Roll back")
+def _build_problem_task(overview: Overview, person: Person, row: EnvironmentRow) -> Task | None:
+    environment, step, observed = row.environment, row.next_step, row.report.observed
+    is_failing = (row.health or overview.health[environment.pk]).is_failing
+    has_problem = bool(is_failing or observed or row.summary.live_fault)
+    if step and _has_permission(person, PROPOSE, environment):
+        task = Task("urgent", step.title, str(environment), row.next_step_url, "View next step", observations=observed)
+        if step.rule is Rule.FAULTY_RELEASE:
+            return replace(task, observations=tuple(dict.fromkeys((step.evidence, *observed))))
+        if step.rule is Rule.OPEN_RUN and has_problem:
+            return replace(task, state="open", action="View run")
+    if not has_problem or not _has_permission(person, DECLARE, environment):
+        return None
+    incidents = (row for row in overview.incidents if environment.pk in (row.environment_id, *row.affected_ids))
+    if incident := next((row for row in incidents if not row.is_drill), None):
+        url, action = incident.get_absolute_url(), f"Open {incident.reference}"
+    elif is_failing:
+        url, action = reverse("incidents:new", query={"environment": str(environment.pk)}), "Declare incident"
+    else:
+        url, action = row.state_url, "View service"
+    title = f"{environment} is failing" if is_failing else str(environment)
+    subject = row.health_status.detail if row.health and not observed else ""
+    return Task("urgent" if is_failing else "open", title, subject, url, action, observations=observed)
 
 
 def _iter_unlisted_problems(overview: Overview) -> Iterator[Task]:

@@ -15,7 +15,8 @@ from apps.incidents.page import DependencyStatus, list_failing_dependencies
 from apps.paging.status import PagingStatus, list_unacknowledged
 from apps.releases.still_running import StillRunningWarning
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes import describe_ineffective, list_still_running
+from apps.rollbacks.outcomes import has_later_release, list_still_running
+from apps.rollbacks.states import StageState
 
 
 @dataclass
@@ -24,11 +25,10 @@ class IncidentWarnings:
 
     paging_statuses: list[PagingStatus] = field(default_factory=list)
     other_runs: list[Rollback] = field(default_factory=list)  # unfinished, but not in the first panel
+    runs_with_failed_checks: list[Rollback] = field(default_factory=list)
     needs_confirmation: bool = False
     unconfirmed_change: UnconfirmedChange | None = None
     may_confirm_resolution: bool = False  # offered in the menu, not the banner
-    live_problem: str = ""
-    ineffective_rollbacks: list[str] = field(default_factory=list)
     unacknowledged_names: list[str] = field(default_factory=list)
     still_running: list[StillRunningWarning] = field(default_factory=list)
     failing_dependencies: list[DependencyStatus] = field(default_factory=list)
@@ -39,7 +39,7 @@ class IncidentWarnings:
 
     @property
     def is_critical(self) -> bool:
-        return bool(self.live_problem) or any(status.is_exhausted for status in self.paging_statuses)
+        return any(status.is_exhausted for status in self.paging_statuses)
 
 
 def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
@@ -49,17 +49,14 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     has_several_environments = bool(incident.additional_environments)
     warnings = IncidentWarnings(
         other_runs=situation.other_runs,
+        runs_with_failed_checks=[] if incident.resolved_at else _list_runs_with_failed_checks(situation),
         needs_confirmation=incident.needs_confirmation and not incident.resolved_at,
-        live_problem="" if incident.resolved_at else incident.environment.live_problem,
     )
     # These two flags cover only the primary service or environment, so they cannot rule out rows in the others.
     if related_rows.has_still_running_releases or has_several_environments:
         warnings.still_running = list_still_running(incident, person)
     if related_rows.has_overlapping_incidents or has_several_environments:
         warnings.merge_suggestions = list_merge_suggestions(incident, person)
-    runs_without_panel = [run for run in situation.runs if run.group_id or run != situation.current_run]
-    if any(run.approved_at for run in runs_without_panel):
-        warnings.ineffective_rollbacks = describe_ineffective(runs_without_panel)
     if related_rows.has_retained_assessments:
         change = find_unconfirmed_change(incident, person)
         if incident.resolved_at:  # it only matters to a later proposal, which explains its own approvers
@@ -73,3 +70,10 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     if related_rows.has_internal_dependencies and not incident.resolved_at:
         warnings.failing_dependencies = list_failing_dependencies(incident, person)
     return warnings
+
+
+def _list_runs_with_failed_checks(situation: Situation) -> list[Rollback]:
+    """Return the runs whose follow-up checks failed, unless the page has their panel or another release followed."""
+    runs = [run for run in situation.runs if run.approved_at and (run.group_id or run != situation.current_run)]
+    failed = [run for run in runs if any(stage.state == StageState.FAILED for stage in run.stages.all())]
+    return [run for run in failed if not has_later_release(run)]

@@ -39,6 +39,7 @@ from apps.core.list_pages import PAGE_SIZE
 from apps.dashboard.due_items import get_open_items
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, non_production_filter
+from apps.health.conditions import list_open_conditions
 from apps.health.periods import PERIOD_FIELDS
 from apps.health.samples import Point, get_recent_error_rates
 from apps.health.status import Health, get_health_by_environment
@@ -199,6 +200,7 @@ class Overview:
         )
         inputs: list[object] = [approvals, get_open_items(self.organisation_id, self.visibility).count()]
         inputs += self.triggered_pages.order_by("pk").values_list("pk", "level", Count("notifications__delivered_at"))
+        inputs += sorted(row.pk for rows in list_open_conditions(self.environments).values() for row in rows)
         inputs += sorted(step.pk for step in self.manual_steps.values())
         for rollback in self.rollbacks:
             inputs += [rollback.number, rollback.state]

@@ -1,24 +1,22 @@
-"""An incident at a glance: what is broken, the suspect release, its rollbacks and the next decision."""
+"""An incident at a glance: its environments' state, its runs and its updates."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
+from uuid import UUID
 
 from django.db.models import Count, Max, Q, prefetch_related_objects
-from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.dashboard.incident_advice import IncidentAdvisor
-from apps.dashboard.next_step import NextStep, get_failed_check_step
+from apps.dashboard import incident_panel
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
-from apps.deployments.models import ReleaseWindow, RunPurpose
-from apps.deployments.scheduling import find_window
+from apps.deployments.models import RunPurpose
 from apps.health.samples import Readings
-from apps.health.status import Health, get_health
+from apps.health.status import Health
 from apps.incidents.causes import Suspect, get_present_failure
 from apps.incidents.impact import (
     AffectedNames,
@@ -35,16 +33,15 @@ from apps.incidents.states import IncidentState
 from apps.playbooks.definition import EffectKind
 from apps.releases.targets import TargetStatus
 from apps.rollbacks import incident_progress
-from apps.rollbacks.advice import Remedy, format_signals, list_remedies
-from apps.rollbacks.diagnosis import list_signals
+from apps.rollbacks.advice import Remedy, StatePanel, get_urgency, list_remedies
+from apps.rollbacks.diagnosis import Diagnosis, StateReport, diagnose, load_reports
 from apps.rollbacks.models import Rollback, RollbackGroup
-from apps.rollbacks.outcomes import add_run_changes, get_effects, get_planned_effects, has_later_release
-from apps.rollbacks.planning import Effects, RecentChanges, list_recent_changes
+from apps.rollbacks.outcomes import add_run_changes, get_planned_effects, has_later_release
+from apps.rollbacks.planning.recent_changes import Change
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import get_updates
 from apps.timeline.models import Visibility
-from apps.web.decision_panel import Action, DecisionPanel, Link, Signal
 
 
 @dataclass(frozen=True)
@@ -52,6 +49,7 @@ class EnvironmentRow:
     status: EnvironmentStatus
     health: Health
     live_fault: TargetStatus | None
+    report: StateReport
 
 
 @dataclass(frozen=True)
@@ -76,28 +74,68 @@ class Situation:
         return find_related_rows(self.incident)
 
     @cached_property
-    def recent_changes(self) -> RecentChanges:
-        return list_recent_changes(self.incident.environment, get_present_failure(self.incident))
-
-    @cached_property
-    def all_changes(self) -> RecentChanges:
-        """`recent_changes` and the portal's own, which the page loads with its details."""
-        return add_run_changes(self.recent_changes, self.incident)
-
-    @property
-    def may_restore_flags(self) -> bool:
-        environment = self.incident.environment
-        return bool(self.person and not environment.archived_at and may(self.person, PROPOSE, environment))
+    def primary_diagnosis(self) -> Diagnosis:
+        return diagnose(self.incident.environment, self.incident)
 
     @property
     def suspect(self) -> Suspect | None:
-        """The deployment that most likely caused the incident, if any did."""
-        return self.recent_changes.suspect
+        """The deployment that the chart marks and takes its baseline from. The page does not call it the cause."""
+        return self.primary_diagnosis.changes.suspect
 
     @cached_property
-    def release_window(self) -> ReleaseWindow | None:
-        """The window in which the suspect was deployed."""
-        return find_window(self.suspect.deployment) if self.suspect else None
+    def restorable_flags(self) -> list[Change]:
+        """The flags that a run has left off, if the viewer may turn them back on."""
+        environment = self.incident.environment
+        if not self.related_rows.has_environment_runs or environment.archived_at:
+            return []
+        if self.person is None or not may(self.person, PROPOSE, environment):
+            return []
+        changes = add_run_changes(self.primary_diagnosis.changes, self.incident).changes
+        return [row for row in changes if row.restorable_run_id]
+
+    @cached_property
+    def reports(self) -> dict[UUID, StateReport]:
+        environments = [self.incident.environment, *(row.environment for row in self.incident.additional_environments)]
+        return load_reports(environments, self.incident)
+
+    @cached_property
+    def diagnosis(self) -> Diagnosis:
+        """The diagnosis of the environment that most needs attention."""
+        environment = self.incident.environment
+        if self.environments:
+            row = max(
+                self.environments,
+                key=lambda row: (
+                    bool(row.report.observed or row.health.is_failing) or not row.status.is_mitigated,
+                    get_urgency(row.report),
+                    row.health.is_failing,
+                ),
+            )
+            environment = row.status.environment
+        return (
+            self.primary_diagnosis
+            if environment.pk == self.incident.environment_id
+            else diagnose(environment, self.incident)
+        )
+
+    @cached_property
+    def panel(self) -> StatePanel:
+        incident, person, diagnosis = self.incident, self.person, self.diagnosis
+        if incident.resolved_at:
+            return incident_panel.build_resolved_panel(incident, diagnosis)
+        environment, step = diagnosis.environment, diagnosis.report.next_step
+        is_primary = environment.pk == incident.environment_id
+        featured = {run.group_or_self for run in (self.current_run, *self.worse_runs) if run}
+        has_run_panel = any(step and step.run_id == run.pk and run.group_or_self in featured for run in self.runs)
+        panel = incident_panel.build_open_panel(
+            incident,
+            person,
+            diagnosis,
+            self.remedies if is_primary else list_remedies(environment, person, incident),
+            advice_query=self.advice_query,
+            shows_step=not has_run_panel,
+        )
+        return incident_panel.add_group_action(panel, incident, person, self.reports) if self.environments else panel
 
     @cached_property
     def chart(self) -> ChartData:
@@ -132,10 +170,6 @@ class Situation:
         return None
 
     @cached_property
-    def completed_effects(self) -> Effects:
-        return get_effects(self.completed_run) if self.completed_run else Effects()
-
-    @cached_property
     def remedies(self) -> list[Remedy]:
         return list_remedies(self.incident.environment, self.person, self.incident)
 
@@ -155,32 +189,22 @@ class Situation:
 
     @cached_property
     def current_run(self) -> Rollback | None:
-        """The run to feature in the incident page's first panel, or None to show the recommended next step instead.
-
-        An unfinished rollback takes priority. The latest finished one is shown only while it still needs a decision.
-        """
+        """The run whose panel the page shows: an unfinished one, or the latest while the next step is no other."""
         if open_runs := [run for run in self.unfinished_runs if not run.is_outdated]:
             return open_runs[0]
         is_mitigated = self.incident.state in (IncidentState.MONITORING, IncidentState.RESOLVED)
         if self.runs and self.runs[0].is_outdated and self.runs[0].incident_id == self.incident.pk and not is_mitigated:
             return self.runs[0]  # nothing has replaced it, and its panel offers to update it or propose it again
         run = incident_progress.select_latest_run(self.incident, self.runs)
-        if run is None:
+        if run is None or self.incident.resolved_at or not run.group_or_self.approved_at:
             return None
-        rollback = run.group_or_self  # the group, if several environments were rolled back together
-        has_ended_early = rollback.state in (RollbackState.FAILED, RollbackState.CANCELLED)
-        was_aborted_after_approval = has_ended_early and rollback.approved_at
-        if (
-            was_aborted_after_approval
-            and not self.incident.resolved_at
-            and (run.group_id or not has_later_release(run))
-        ):
-            return run
-        is_standalone_success = rollback.state == RollbackState.SUCCEEDED and run.group is None
-        if not is_standalone_success or has_later_release(run):
-            return None
-        next_step_is_to_resolve = self.next.state == IncidentState.MONITORING
-        return run if next_step_is_to_resolve else None  # its panel offers that too, and shows the data loss
+        if run.group_id:  # the state panel has the step that follows a success
+            return None if run.group_or_self.state == RollbackState.SUCCEEDED else run
+        step = self.diagnosis.report.next_step
+        is_superseded = run.state == RollbackState.SUCCEEDED and (
+            self._has_later_failure(run) or (step is not None and step.run_id != run.pk)
+        )
+        return None if is_superseded or has_later_release(run) else run
 
     @property
     def approval_readings(self) -> Readings | None:
@@ -214,45 +238,6 @@ class Situation:
         featured = self.current_run if self.unfinished_runs else None
         return [run for run in self.unfinished_runs if not featured or run.group_or_self != featured.group_or_self]
 
-    @cached_property
-    def next(self) -> NextStep:
-        """The action to recommend to the viewer. Failed follow-up checks come before resolving or rolling back."""
-        advisor = IncidentAdvisor(
-            self.incident,
-            self.person,
-            self.runs,
-            self.related_rows,
-            lambda: self.recent_changes,
-            lambda: self.remedies,
-            lambda: self.chart.readings.baseline_by_path,
-        )
-        step = advisor.get_next_step()
-        latest_run = incident_progress.select_latest_run(self.incident, self.runs)
-        if latest_run is None or self._has_later_failure(latest_run):
-            return step
-        # A rollback of several environments is a group with one run for each.
-        latest_runs = [run for run in self.runs if run.group_or_self == latest_run.group_or_self]
-        return get_failed_check_step(self.incident, latest_runs) or step
-
-    @property
-    def next_panel(self) -> DecisionPanel:
-        """The next step's panel, with the other ways to recover. Only a page that shows it loads those."""
-        panel, incident = self.next.panel, self.incident
-        if incident.state in (IncidentState.INVESTIGATING, IncidentState.IDENTIFIED):
-            link = Link("Compare options", reverse("rollbacks:advice", args=[incident.pk]) + self.advice_query)
-            panel = replace(panel, header=replace(panel.header, link=link))
-        if self.next.state in (IncidentState.MONITORING, IncidentState.RESOLVED):
-            return panel
-        primary_url = panel.primary.url if panel.primary else ""
-        others = [Action(row.label, url=row.url, icon=row.icon) for row in self.remedies if row.url != primary_url]
-        return replace(panel, secondary=(*others, *panel.secondary))
-
-    @property
-    def signals(self) -> tuple[Signal, ...]:
-        """The primary environment's failing signals, for updating a decision panel."""
-        health = get_health(self.incident.environment)
-        return format_signals(list_signals(health, lambda: self.chart.readings.baseline_by_path))
-
     def _has_later_failure(self, run: Rollback) -> bool:
         """Return whether a new failure began after the run, whose follow-up checks then only show that one."""
         failure = get_present_failure(self.incident, run.environment_id)
@@ -260,8 +245,8 @@ class Situation:
 
     @property
     def decision_key(self) -> str:
-        """Identifies the first panel. It is constant for a rollback, whose panel updates itself."""
-        key = str(self.current_run.group_or_self.pk) if self.current_run else self.next.digest
+        """Identifies the runs' panels, which update themselves."""
+        key = str(self.current_run.group_or_self.pk) if self.current_run else "none"
         return "-".join([key, *(run.reference for run in self.worse_runs)])
 
     @cached_property
@@ -279,9 +264,10 @@ class Situation:
             return []
         statuses = list_statuses(self.incident)
         healths = list_health(self.incident)
+        faults = self.related_rows.live_faults
         return [
-            EnvironmentRow(status, entry.health, self.related_rows.live_faults.get(entry.environment.pk))
-            for status, entry in zip(statuses, healths, strict=True)
+            EnvironmentRow(status, health, faults.get(environment.pk), self.reports[environment.pk])
+            for status, (environment, health) in zip(statuses, healths, strict=True)
         ]
 
     @cached_property

@@ -14,6 +14,7 @@ urlpatterns = [
     path("now/", views.home_poll, name="home_poll"),
     path("now/pending-actions/", views.pending_actions, name="pending_actions"),
     path("environments/", views.all_environments, name="all_environments"),
+    path("services/<slug:slug>/state/", views.service_state, name="service_state"),
     path("incidents/new/", views.new_incident, name="new"),
     path("incidents/follow-ups/", open_follow_up_list, name="open_follow_ups"),
     path("incidents/<uuid:pk>/", views.incident_detail, name="incident"),

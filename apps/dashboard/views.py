@@ -18,7 +18,8 @@ from apps.core.list_pages import search_list
 from apps.core.local_times import show_dst_notes
 from apps.dashboard import feed, incident_page, overview
 from apps.dashboard.situation import Situation
-from apps.deployments.permissions import may_propose_somewhere
+from apps.deployments.models import Service
+from apps.deployments.permissions import may_propose_somewhere, may_see_service_releases
 from apps.getting_started.stages import get_setup_hint
 from apps.incidents import lifecycle
 from apps.incidents.impact import ImpactChange, copy_for_viewer
@@ -32,6 +33,7 @@ from apps.rollbacks.advice import get_declaration_context
 from apps.status_pages.views import render_stakeholder_home
 from apps.timeline.live import get_latest_seq
 from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 class DeclarationTriageForm(forms.Form):
@@ -190,7 +192,7 @@ def viewer_fragments(request: Request, pk: UUID) -> HttpResponse:
         return HttpResponse(status=204)  # the stream announces the merge
     situation = Situation(incident, request.person)
     context = incident_page.build_viewer_context(situation, request.person, include_details=True)
-    # The top panel shows the current rollback or the recommended next step. Replace it only if that has changed.
+    # A run's panel updates itself, so replace it only if another run takes its place.
     displayed_panel_key = request.GET.get("decision")
     context["has_new_decision"] = displayed_panel_key != situation.decision_key
     return render(request, "incidents/_viewer_partials.html", context)
@@ -220,6 +222,14 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     context = incident_page.build_tab_context(Situation(incident), request.person)
     context["may_read_audit_log"] = may_read_audit_log(request)
     return render(request, "incidents/follow_ups.html", context)
+
+
+@require_GET
+def service_state(request: Request, slug: str) -> HttpResponse:
+    """Render the service page's state panel, for a live update."""
+    service = get_or_404(Service, request, slug__or_former=slug)
+    may_see_service_releases(request.person, service).raise_if_denied()
+    return render(request, "deployments/_service_state.html", {"service": service})
 
 
 def _get_tab(request: Request) -> str:

@@ -12,8 +12,6 @@ from typing import Literal
 
 from rollback_portal.text import format_count
 
-MAX_SIGNALS = 3
-
 
 @dataclass(frozen=True)
 class Link:
@@ -64,11 +62,6 @@ class Why:
     headline: str = ""
     detail: str = ""
     signals: tuple[Signal, ...] = ()  # worst first
-    signals_key: str = ""  # the ID of their environment, by which the incident page's chart updates them
-
-    @property
-    def top_signals(self) -> tuple[Signal, ...]:
-        return self.signals[:MAX_SIGNALS]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,12 +9,12 @@ from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests.ballot import Ballot
 from apps.chat.live_messages import _iter_approval_facts
 from apps.core.exceptions import ApplicationError
-from apps.detection.failed_releases.rollback_offers import find_pending_rollback
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope import add_environments
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.rollbacks import commands, proposals
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.events import PROPOSED
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approved_plan
@@ -224,7 +224,8 @@ def test_repeat_is_new_only_after_rejection(scenario, assistant):
 def test_proposal_neither_blocks_nor_replaces_a_persons(scenario, assistant):
     scenario.publish(ONLY_HOSTING)
     assistant_run = propose(assistant)
-    assert find_pending_rollback(scenario.bad) is None
+    step = diagnose(scenario.environment).report.next_step
+    assert step is None or step.run_id is None
     assert scenario.approve(scenario.propose()).state == "queued"
     commands.cancel(assistant_run, by=scenario.rae, reason="Not needed")
     assert assistant.get_error("propose_rollback", **PROPOSAL)["code"] == "rollback_open"

@@ -53,8 +53,6 @@ SUGGESTED_ACTION_MODULES = {
     "apps/rollbacks/outcomes/run_changes.py": "adds the portal's own changes",
     "apps/rollbacks/diagnosis/rules.py": "recommend()",
     "apps/rollbacks/diagnosis/diagnosis.py": "names the action that a plan stores",
-    "apps/rollbacks/advice/buttons.py": "selects the button of a recommended suggestion",
-    "apps/rollbacks/advice/recommendation_panel.py": "presents a recommended suggestion",
 }
 KEY_PARSING_MODULES = {
     **dict.fromkeys(

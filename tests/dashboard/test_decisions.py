@@ -105,12 +105,12 @@ def test_worse_outcome_offers_undo_instead_of_another_rollback(scenario, run_cli
     failure_urls = [reverse("detection:failed_verification", args=[row.pk]) for row in (scenario.good, scenario.bad)]
     for url in ("/", SERVICE_URL, *failure_urls):
         page = browser.get(url).text
-        assert 'data-decision="worse_outcome"' in page, url
+        assert 'data-next-step="worse_run"' in page, url
         assert f'href="{run.get_absolute_url()}"' in page, url
-        assert "data-decision" not in sign_in(deployer).get(url).text, url
+        assert "data-next-step" not in sign_in(deployer).get(url).text, url
     assert Overview(scenario.organisation.pk, FULL_VISIBILITY).environment_rows[0].has_rollback_warning
     inbox = build_inbox(Overview(scenario.organisation.pk, FULL_VISIBILITY), scenario.rae, [])
-    assert inbox.tasks[0].url == run.get_absolute_url()
+    assert inbox.undo_tasks[0].url == run.get_absolute_url()
     assert not any(task.url.startswith(reverse("rollbacks:new")) for task in inbox.tasks)
     decision = read_readiness(scenario.rae)["decision"]
     assert (decision["action"], decision["cause"], decision["run_id"]) == ("offer_undo", "rollback", str(run.pk))

@@ -19,19 +19,17 @@ from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks import commands
-from apps.rollbacks.diagnosis import Advice
-from apps.rollbacks.models import EnvironmentResponse
+from apps.rollbacks.diagnosis import diagnose
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.dashboard.support import create_page
-from tests.detection.conftest import calm_scenario
 from tests.detection.support.failed_verification import add_scoped_person, fail
-from tests.detection.support.response import respond
-from tests.incidents.factories import IncidentFactory
+from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.support.outcomes import make_worse
+from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
+from tests.story_model.markup import parse_html
 from tests.support.clients import sign_in
-
-__all__ = ["calm_scenario"]
 
 pytestmark = pytest.mark.core
 
@@ -40,7 +38,7 @@ INBOX_URL = "/now/pending-actions/"
 
 @pytest.fixture
 def incident(regions):
-    return IncidentFactory(environment=regions[0])
+    return IncidentFactory(environment=regions[0], severity="P2")
 
 
 @pytest.fixture
@@ -115,7 +113,7 @@ def test_second_responder_to_take_command_does_not_displace_the_first(incident, 
 
 
 def test_backlog_is_folded_but_pages_are_not(regions, engineer):
-    incidents = IncidentFactory.create_batch(6, environment=regions[0])
+    incidents = IncidentFactory.create_batch(6, environment=regions[0], severity="P2")
     for incident in incidents[:4]:
         create_page(incident)
 
@@ -133,28 +131,46 @@ def test_manual_step_links_to_its_run(scenario):
     assert (task.title, task.state, task.url) == ("Manual step: Drain the queue", "open", run.get_absolute_url())
 
 
-def test_bad_release_stays_after_cancellation_and_resolution(scenario):
+def test_blamed_release_stays_after_cancellation_and_resolution(scenario):
     run = scenario.propose(ONLY_HOSTING)
     lifecycle.identify(scenario.incident, by=scenario.rae, suspect=run.previous)
-    titles = [f"Bad release {run.previous} is live"]
-    assert list_titles(scenario.rae, f"View {run.reference}") == titles
+    assert list_titles(scenario.rae, "View run") == [f"Open {run.reference}"]
 
     commands.cancel(run, by=scenario.rae, reason="Not now")
-    assert list_titles(scenario.rae, "Roll back") == titles
+    assert list_titles(scenario.rae, "View next step") == [f"Revert or fix {run.previous}"]
 
     lifecycle.resolve(scenario.incident, by=scenario.rae, note="Worked around", anyway=True)
-    assert list_titles(scenario.rae, "Roll back") == titles
+    assert any(str(scenario.environment) in task.title + task.subject for task in load_inbox(scenario.rae).tasks)
     assert Overview(run.organisation_id, FULL_VISIBILITY).stored_ranks[run.environment_id] == BAD_RELEASE
 
 
-def test_bad_release_is_not_offered_a_rollback_against_the_diagnosis(calm_scenario):
-    fail(calm_scenario.bad)
-    respond(calm_scenario.environment)
-    titles = [f"Bad release {calm_scenario.bad} is live"]
-    assert list_titles(calm_scenario.rae, "Roll back") == titles
+def test_outage_stays_listed_with_its_subject_once_an_incident_is_declared(regions, engineer):
+    record_probe_round(regions[0], failures=10)
+    (observation,) = diagnose(regions[0]).report.observed
+    (task,) = load_inbox(engineer).tasks
+    assert (task.action, list(task.observations)) == ("Declare incident", [observation])
 
-    EnvironmentResponse.objects.update(advice=Advice.FOLLOW_SUGGESTION, advice_title="Turn off the flag")
-    assert list_titles(calm_scenario.rae, "View next step") == titles
+    incident = IncidentFactory(environment=regions[0], severity="P2")
+
+    (task,) = load_inbox(engineer).tasks
+    assert (task.url, list(task.observations)) == (incident.get_absolute_url(), [observation])
+    page = parse_html(sign_in(engineer).get("/").text)
+    assert "Declare incident" not in page.find(id="now-waiting").text
+    for element_id in ("now-waiting", f"environment-{regions[0].pk}"):
+        assert observation.text.replace("`", "") in page.find(id=element_id).text
+
+
+def test_undo_leads_and_is_the_only_primary_button(scenario):
+    run = finish_hosting_rollback(scenario, create_approved_run(scenario))
+    make_worse(run)
+    fail(scenario.good)
+    create_page(scenario.incident)
+
+    html = sign_in(scenario.rae).get(INBOX_URL).text
+
+    assert parse_html(html).find("h3").text == f"Undo {run.reference}"
+    assert html.count("button-primary") == 1
+    assert html.index("button-primary") < html.index(">Acknowledge<")
 
 
 def test_update_is_the_commanders_unless_they_cannot_post_it_or_are_late(incident, commander, engineer):
@@ -187,7 +203,7 @@ def test_follow_ups_fall_to_the_commander_only_if_no_one_else_can_do_them(incide
 
 
 def test_task_follows_its_incident_into_a_merge(incident, commander, engineer):
-    duplicate = IncidentFactory(environment=incident.environment)
+    duplicate = IncidentFactory(environment=incident.environment, severity="P2")
     item = add_item(duplicate, ChecklistKind.TASKS, by=commander, text="Call the vendor", owner=engineer)
 
     merge(duplicate, incident, by=commander)
@@ -199,6 +215,7 @@ def test_each_change_reloads_open_overviews(incident, engineer):
     for change in (
         lambda: create_page(incident),
         lambda: create_page(incident),
+        lambda: record_probe_round(incident.environment, failures=10),
         lambda: lifecycle.take_command(incident, by=engineer),
         lambda: add_item(incident, ChecklistKind.TASKS, by=engineer, text="Call the vendor", owner=engineer),
     ):

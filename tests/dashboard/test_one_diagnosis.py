@@ -67,7 +67,7 @@ def read_report():
 
 def assert_all_advise(scenario, run_cli, title, panel_title=""):
     browser, incident = sign_in(scenario.rae), Incident.objects.active().get()
-    assert browser.get(incident.get_absolute_url()).context["situation"].next.panel.header.title == (
+    assert browser.get(incident.get_absolute_url()).context["situation"].panel.decision.header.title == (
         panel_title or title
     )
     readiness = make_api_client(scenario.rae).get(READINESS_URL).json()
@@ -105,7 +105,7 @@ def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_decl
         assert re.search(r'class="button"\s+href="/rollbacks/new/', page)
     assert "new-uploader" in browser.get(html.unescape(button_url)).text
     incident = IncidentFactory(environment=calm_scenario.environment)
-    panel = browser.get(incident.get_absolute_url()).context["situation"].next.panel
+    panel = browser.get(incident.get_absolute_url()).context["situation"].panel.decision
     assert "playbook=feature-off" in panel.primary.url
     assert ([action.label for action in panel.secondary], panel.changes.facets.code.text) == (
         ["Roll back"],

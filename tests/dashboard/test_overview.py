@@ -99,7 +99,7 @@ def test_incident_page_agrees_with_the_overview_about_a_blamed_release(regions, 
     Incident.objects.filter(pk=IncidentFactory(environment=ap).pk).update(suspect=ap.live)
 
     for path, count in (("/", 3), (incident.get_absolute_url(), 2)):
-        assert browser.get(path).text.count(">Release is a suspected cause<") == count
+        assert browser.get(path).text.count(">Release was identified as a cause<") == count
 
 
 def test_environment_list_shows_only_visible_environments(regions):

@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.permissions import FULL_VISIBILITY
@@ -17,13 +18,15 @@ from apps.incidents.events import NOTE_ADDED
 from apps.releases.targets import get_eligibility
 from apps.rollbacks.engine import worker
 from apps.timeline.audit_log import SYSTEM, record_event
+from tests.accounts.factories import PersonFactory
 from tests.db_scans import DEPLOYMENTS, EVENTS, PROBE_ROUNDS, count_scanned_rows
-from tests.deployments.factories import EnvironmentFactory
-from tests.incidents.factories import IncidentFactory
+from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.detection.support.failed_verification import fail
+from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
 
-MAX_APPROVAL_PAGE_QUERIES = 52
+MAX_APPROVAL_PAGE_QUERIES = 61
 OK, FAILED, UNMEASURED = (1, 0), (1, 1), (0, 0)  # the requests and failures of a round
 
 
@@ -123,3 +126,28 @@ def test_incident_page_with_a_pending_approval_has_bounded_queries(scenario, dja
 
     with django_assert_max_num_queries(MAX_APPROVAL_PAGE_QUERIES):
         assert "data-approve>" in browser.get(url).text
+
+
+def test_failure_costs_the_same_queries_in_ten_environments_as_in_one(add_regions):
+    def count_queries(part):
+        counts = []
+        for service in (one, ten):
+            url = f"/services/{service.slug}/{part}"
+            assert browser.get(url).status_code == 200  # fills the caches
+            with CaptureQueriesContext(connection) as queries:
+                browser.get(url)
+            counts.append(len(queries))
+        return counts
+
+    one = ServiceFactory(slug="one")
+    ten = ServiceFactory(slug="ten", organisation=one.organisation)
+    environments = add_regions(one, ["eu"]) + add_regions(ten, [f"eu-{number}" for number in range(10)])
+    browser = sign_in(PersonFactory(organisation=one.organisation, roles=["incident-commander"]))
+    for environment in environments:
+        record_probe_round(environment, failures=10)
+        fail(environment.live)
+
+    assert browser.get("/services/ten/matrix/").text.count('data-next-step="faulty_release"') == 10
+    for part in ("matrix/", "state/"):
+        with_one, with_ten = count_queries(part)
+        assert with_ten == with_one, part

@@ -44,11 +44,11 @@ def fail_under_monitor(scenario, watch):
 
 
 def get_step(browser, incident):
-    return browser.get(incident.get_absolute_url()).context["situation"].next
+    return browser.get(incident.get_absolute_url()).context["situation"].panel.decision
 
 
 def get_primary_url(browser, url):
-    (button_url,) = re.findall(r'class="button button-primary" href="(/rollbacks/[^"]+)"', browser.get(url).text)
+    (button_url,) = re.findall(r'class="button button-primary"\s+href="(/rollbacks/[^"]+)"', browser.get(url).text)
     return html.unescape(button_url)
 
 
@@ -74,7 +74,7 @@ def test_without_a_fitting_release_the_incident_is_declared_and_a_fix_is_advised
 
     browser = sign_in(calm_scenario.rae)
     fix_url = reverse("rollbacks:roll_forward", args=[calm_scenario.environment.pk])
-    panel = get_step(browser, incident).panel
+    panel = get_step(browser, incident)
     assert (panel.primary, panel.secondary[-1].url) == (None, fix_url)  # there is no newer release yet
     assert f'href="{fix_url}"' not in browser.get("/").text
 
@@ -82,11 +82,12 @@ def test_without_a_fitting_release_the_incident_is_declared_and_a_fix_is_advised
     location = {"organisation": environment.organisation, "service": environment.service, "environment": environment}
     Deployment.objects.create(**location, reference="dpl_fix", version="v3", deployed_at=timezone.now())
     step = get_step(browser, incident)
-    assert (step.panel.primary.url, RISK in step.panel.why.detail) == (fix_url, True)
+    assert (step.primary.url, RISK in step.note) == (fix_url, True)
     assert get_primary_url(browser, "/services/portal/") == fix_url
-    overview = browser.get("/").text
-    assert ("Deploy a fix" in overview, f'href="{fix_url}"' in overview) == (True, True)
-    assert browser.get(step.panel.secondary[0].url).context["schema_notice"].url == fix_url
+    assert (
+        browser.get(next(row.url for row in step.secondary if row.label == "Roll back")).context["schema_notice"].url
+        == fix_url
+    )
     assert get_member_target(incident) == ""
 
     hotfix, *others = get_options(browser, incident)
@@ -109,10 +110,10 @@ def test_every_button_leads_to_the_release_that_fits_and_nothing_starts_by_itsel
     browser = sign_in(calm_scenario.rae)
     assert browser.get(reverse("detection:failed_verification", args=[calm_scenario.bad.pk])).text.count(RISK) == 1
     step = get_step(browser, incident)
-    assert (step.target.deployment, RISK in step.panel.why.detail) == (between, True)
+    assert (step.changes.transitions[0].target, RISK in step.note) == (between.version, True)
     choice = {"strategy": "rollback", "playbook": get_options(browser, incident)[0].offer.playbook}
     for url in (
-        step.panel.primary.url,
+        step.primary.url,
         get_primary_url(browser, "/services/portal/"),
         browser.post(reverse("rollbacks:create_choice", args=[incident.pk]), choice).url,
         f"/rollbacks/new/?incident={incident.pk}",

@@ -1,13 +1,11 @@
 """The service page states each fact once, and in full."""
 
+from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
 from apps.dashboard.environment_statuses import JOBS_CAVEAT
 from apps.deployments.models import Deployment, Environment
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
-from apps.rollbacks.diagnosis import Reason
-from apps.rollbacks.models import EnvironmentResponse
-from tests.detection.support.failed_verification import fail
-from tests.detection.support.response import respond
-from tests.incidents.factories import record_probe_round
+from tests.accounts.factories import PersonFactory
+from tests.detection.support.failed_verification import add_scoped_person, fail
 from tests.readiness.reporting.conftest import build_failure
 from tests.story_model.markup import parse_html
 from tests.support.clients import sign_in
@@ -39,31 +37,51 @@ def test_healthy_says_that_background_jobs_are_not_checked_where_there_is_a_work
     assert read_page(commander).find(id="release-matrix").text.count(JOBS_CAVEAT) == 1
 
 
-def test_healthy_service_has_no_row_of_notes(regions, commander):
-    assert not read_page(commander).find(id="release-matrix").find("td", having="colspan")
+def test_healthy_service_has_no_panel_and_no_row_of_notes(regions, commander):
+    page = read_page(commander)
+
+    assert not page.find(having="data-state-panel")
+    assert not page.find(id="release-matrix").find(having="data-part")
 
 
-def test_failed_verification_and_its_next_step_are_only_in_the_banner(regions, commander):
-    fail(regions[0].live)
-    respond(regions[0])
+def test_panel_and_matrix_show_the_same_failure_before_any_background_task(regions, commander):
+    fail(regions[1].live)
 
     page = read_page(commander)
 
-    matrix = page.find(id="release-matrix")
-    assert "v3.8.0 failed verification in eu." in page.text
-    assert "failed verification" not in matrix.text
-    assert matrix.find_value("data-health") == "unhealthy"
-    assert page.find(having="data-rollback-offer").text == "Roll back from v3.8.0"
-    assert "Next step" not in matrix.text
+    panel, matrix = page.find(id="service-state"), page.find(id="release-matrix")
+    assert panel.find("h2").text == "Roll back to v3.7.1"
+    assert str(regions[1]) in panel.find("header").text
+    assert panel.find_value("data-next-step") == matrix.find_value("data-next-step") == "faulty_release"
+    assert panel.find(having="data-condition").text == matrix.find(having="data-condition").text
 
 
-def test_next_step_names_an_obstacle_that_the_banner_does_not(regions, commander):
-    fail(regions[0].live)
-    respond(regions[0])
-    explanation = "The failure is more than an hour old."
-    EnvironmentResponse.objects.update(reason=Reason.NOT_COVERED, action_note=explanation)
+def test_each_failing_environment_links_to_its_panel(regions, commander):
+    for environment in regions:
+        fail(environment.live)
+    browser = sign_in(commander)
 
-    assert explanation in read_page(commander).find(id="release-matrix").text
+    links = read_page(commander).find(id="release-matrix").find_all(having="data-next-step")
+
+    for environment, link in zip(regions, links, strict=True):
+        panel = parse_html(browser.get(link.attributes["href"]).text).find(id="service-state")
+        assert str(environment) in panel.find("header").text
+        assert str(environment) in browser.get(panel.attributes["hx-get"]).text
+        assert "Roll back several environments" in panel.text
+
+
+def test_state_is_shown_only_within_the_viewers_internal_access(regions, commander):
+    eu, us, _ = regions
+    fail(us.live)
+    deployer = add_scoped_person(us, [SEE, REGISTER_DEPLOYMENTS])
+    stakeholder = PersonFactory(organisation=eu.organisation, roles=["stakeholder"])
+
+    for part in ("", "matrix/", "state/"):
+        url = f"/services/uploads/{part}"
+        assert "data-next-step" in sign_in(commander).get(url).text
+        for person in (deployer, stakeholder):
+            page = sign_in(person).get(url).text
+            assert ("data-next-step" in page, "data-condition" in page) == (False, False), (url, person)
 
 
 def test_known_bad_release_has_that_label_in_the_matrix_and_in_every_panel(regions, commander):
@@ -74,27 +92,6 @@ def test_known_bad_release_has_that_label_in_the_matrix_and_in_every_panel(regio
     assert page.find(id="release-matrix").text.count("Known bad") == 3
     for environment in regions:
         assert "Known bad" in page.find(id=f"verification-{environment.pk}").find("header").text
-
-
-def test_failures_in_several_environments_share_one_banner_and_next_step(regions, commander):
-    for environment in regions:
-        fail(environment.live)
-        respond(environment)
-
-    page = read_page(commander)
-
-    assert "v3.8.0 failed verification in eu, us and ap." in page.text
-    assert len(list(page.find_all(having="data-decision"))) == 1
-
-
-def test_environments_with_the_same_problem_share_one_note(regions, commander):
-    for environment in regions:
-        record_probe_round(environment, failures=10)
-
-    matrix = read_page(commander).find(id="release-matrix")
-
-    assert matrix.text.count("Unhealthy") == 3
-    assert matrix.find("td", colspan="3").text.endswith("% errors")
 
 
 def test_passing_check_shows_its_value(regions, commander, store_check):

@@ -156,8 +156,8 @@ def test_failure_and_its_link_survive_a_merge(failed_release):
 
 def test_pages_name_the_source_and_the_target(failed_release):
     person = add_person(failed_release.environment)
-    assert "Roll back from v2" in get_service_page(person, failed_release).text
-    assert get_failure_page(person, failed_release.pk).context["panel"].changes.transitions[0].target == "v1"
+    assert "Roll back to v1" in get_service_page(person, failed_release).text
+    assert get_failure_page(person, failed_release.pk).context["state"].decision.changes.transitions[0].target == "v1"
 
 
 def test_offer_opens_the_proposal_with_the_registered_playbook(calm_scenario, watch):
@@ -180,7 +180,8 @@ def test_each_role_gets_the_offer_or_a_refusal(failed_release):
     for role in roles_by_permissions.values():
         person = add_person(environment, role.slug)
         may_roll_back = bool(rollback_offers.may_roll_back(person, environment))
-        assert ("Roll back from v2" in get_service_page(person, failed_release).text) is may_roll_back, role
+        offer = f'?environment={environment.pk}">Roll back'
+        assert (offer in get_service_page(person, failed_release).text) is may_roll_back, role
         assert get_failure_page(person, failed_release.pk).status_code in (200, 403), role
 
 

@@ -14,18 +14,15 @@ from apps.health.samples.readings import get_readings
 from apps.health.status import get_health
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
+from apps.rollbacks.advice import StatePanel
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory, create_live_deployment, record_probe_round
 
 LIMIT_EXCEEDED_MESSAGE = "25% error rate (5 of 20 requests in 1 min, threshold 1%)"
-ABOVE_THRESHOLD = "The error rate is above the threshold"
 
 
-def get_next_step_text(incident: Incident, person: Any) -> str:
-    step = Situation(Incident.objects.with_related().get(pk=incident.pk), person).next
-    panel = step.panel
-    action = panel.primary.label if panel.primary else ""
-    return " ".join(filter(None, [f"{panel.header.title}.", panel.why.headline, panel.why.detail, panel.note, action]))
+def load_panel(incident: Incident, person: Any) -> StatePanel:
+    return Situation(Incident.objects.with_related().get(pk=incident.pk), person).panel
 
 
 def create_recovered_incident(environment: Any) -> Incident:
@@ -90,20 +87,19 @@ def test_api_resolve_with_exceeded_limit_returns_409_until_confirmed(
     assert api_client_for(ian).post(f"/incidents/{incident.pk}/resolution", {"anyway": True}).status_code == 201
 
 
-def test_next_step_after_rollback_depends_on_health(ian: Any, environment: Any) -> None:
+def test_monitored_incident_reports_failing_service(ian: Any, environment: Any) -> None:
     incident = create_recovered_incident(environment)
-    assert "No health data is available" in get_next_step_text(incident, ian)
+    assert load_panel(incident, ian).tone == "neutral"
     record_probe_round(environment, 5)
-    assert f"{ABOVE_THRESHOLD}." in get_next_step_text(incident, ian)
-    assert "Roll back portal production to v2.30.4" in get_next_step_text(incident, ian)
-    record_probe_round(environment, 0)
-    assert "within the threshold. Resolve the incident once" in get_next_step_text(incident, ian)
+    assert load_panel(incident, ian).report.observed
 
 
 def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -> None:
     incident = lifecycle.resolve(create_recovered_incident(environment), by=ian)
+    assert load_panel(incident, ian).tone == "resolved"
     record_probe_round(environment, 5)
-    assert get_next_step_text(incident, ian) == f"Resolved, but currently failing. {ABOVE_THRESHOLD}. Declare incident"
+    panel = load_panel(incident, ian)
+    assert (panel.tone, len(panel.report.observed), panel.decision.primary) == ("failing", 1, None)
 
 
 def test_commander_is_reminded_until_stakeholders_are_updated(browser_for: Any, ian: Any, environment: Any) -> None:

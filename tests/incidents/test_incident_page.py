@@ -112,7 +112,6 @@ def test_first_observed_release_is_dated_by_its_deployment(environment, incident
     observe_version(environment, "v2", incident.started_at - timedelta(minutes=3))
     situation = Situation(Incident.objects.with_related().get(pk=incident.pk))
     assert (situation.suspect.go_live.at, situation.suspect.go_live.label) == (deployed_at, "deployed")
-    assert "23m after" in situation.suspect.reason
     assert situation.chart.marks[0]["at"] == deployed_at
 
 

@@ -80,8 +80,4 @@ def test_proposal_for_another_environment_widens_the_incident(scenario: Scenario
     incident = Incident.objects.with_related().get(pk=incident.pk)
     assert incident.state == "monitoring"
     assert [status.is_mitigated for status in list_statuses(incident)] == [False, True]
-    step = Situation(incident, scenario.rae).next
-    assert (step.panel.header.title.partition(":")[0], bool(step.panel.secondary[0].url)) == (
-        str(staging),
-        True,
-    )  # it has no suspect
+    assert Situation(incident, scenario.rae).panel.environment == staging

@@ -268,6 +268,6 @@ def test_release_is_not_called_live_while_that_is_in_doubt(scenario, server):
         (bad, {"is_switching": False}, "is"),
     ):
         environment = server.report(reference, **fields)
-        assert f"Bad release {scenario.bad} {words} live" in browser.get("/").text
+        assert f"{scenario.bad} was marked as known bad." in browser.get("/").text
         if reference:
             assert get_live_status(environment).is_current is (words == "is")

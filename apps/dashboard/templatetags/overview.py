@@ -11,8 +11,8 @@ from apps.accounts.permissions import Visibility
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.inbox import build_inbox
-from apps.dashboard.matrix_notes import build_note_rows
 from apps.dashboard.portal_problems import list_portal_problems
+from apps.dashboard.service_panel import build_service_panel
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
 from apps.rollbacks.models import Rollback
@@ -20,7 +20,7 @@ from apps.rollbacks.planning import choose_target
 
 register = template.Library()
 register.simple_tag(build_inbox)
-register.simple_tag(build_note_rows)
+register.simple_tag(build_service_panel)
 register.simple_tag(list_portal_problems)
 register.simple_tag(get_health_status)
 
@@ -34,6 +34,11 @@ def environment_rows(environments: Iterable[Environment], internal_visibility: V
     health = get_health_by_environment(environments)
     rollbacks = list_unfinished_rollbacks(environments[0].organisation_id, internal_visibility)
     return build_rows([environment.pk for environment in environments], health, rollbacks, internal_visibility)
+
+
+@register.filter
+def has_any(rows: Iterable[EnvironmentRow], attribute: str) -> bool:
+    return any(getattr(row, attribute) for row in rows)
 
 
 @register.filter

@@ -31,7 +31,6 @@ class Remedy(NamedTuple):
     label: str
     icon: str
     url: str
-    kinds: tuple[EffectKind, ...]  # of all that its playbook can change
 
 
 REMEDY_TYPES = (
@@ -63,13 +62,12 @@ def list_remedies(environment: Environment, person: Person | None, incident: Inc
 
 def _find_remedy(remedy_type: RemedyType, definitions: list[Definition], query: dict[str, str]) -> Remedy | None:
     for definition in definitions:
-        kinds = predict_kinds(definition)
-        if kinds[:1] != [remedy_type.kind]:
+        if predict_kinds(definition)[:1] != [remedy_type.kind]:
             continue
         for step, operation in zip(definition.steps, predict_step_operations(definition), strict=True):
             if operation and operation in remedy_type.operations:
                 url = _build_url(query, definition, step)
-                return Remedy(operation, remedy_type.label, remedy_type.icon, url, tuple(kinds))
+                return Remedy(operation, remedy_type.label, remedy_type.icon, url)
     return None
 
 

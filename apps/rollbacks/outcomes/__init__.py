@@ -19,7 +19,6 @@ from apps.rollbacks.outcomes.data_loss import (
     prefetch_loss_data,
 )
 from apps.rollbacks.outcomes.effectiveness import (
-    describe_ineffective,
     expect_outcome,
     find_effectiveness_event,
     get_unassessed_runs,

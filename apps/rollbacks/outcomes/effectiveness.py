@@ -6,7 +6,6 @@ a run or edit its playbook, and would then need no approval to redeploy.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import timedelta
 
@@ -58,16 +57,6 @@ def has_helped(run: Rollback) -> bool | None:
     """Return whether the failure ended after the rollback, or None if that is unknown or only partly true."""
     result = find_effectiveness_event(run) if run.approved_at else None
     return HELPED_BY_KIND.get(result.kind) if result else None
-
-
-def describe_ineffective(runs: Sequence[Rollback]) -> list[str]:
-    """Return a message for each of the runs that did not help. One query."""
-    results = Event.objects.filter(
-        incident__in=[run.incident_id for run in runs],
-        subject_id__in=[str(run.pk) for run in runs],
-        kind=events.DID_NOT_HELP.name,
-    )
-    return list(results.order_by("pk").values_list("text", flat=True))
 
 
 def get_unassessed_runs() -> QuerySet[Rollback]:

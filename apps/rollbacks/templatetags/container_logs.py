@@ -1,4 +1,4 @@
-"""Offers container logs on the pages of a service, a run and an incident. It reads none until the viewer asks."""
+"""Offers container logs on the pages of a service and a run. It reads none until the viewer asks."""
 
 from __future__ import annotations
 
@@ -8,19 +8,15 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.deployments.models import Environment
-from apps.incidents.models import Incident
 from apps.rollbacks.progress.container_logs import offers_logs
 
 register = template.Library()
 
 
 @register.inclusion_tag("rollbacks/_container_logs.html")
-def container_logs(subject: Incident | Environment | Sequence[Environment], person: Person) -> dict[str, object]:
+def container_logs(subject: Environment | Sequence[Environment], person: Person) -> dict[str, object]:
     """Render a button for each of the subject's environments whose logs the person may read."""
-    if isinstance(subject, Incident):
-        environments = [subject.environment, *(row.environment for row in subject.additional_environments)]
-    else:
-        environments = [subject] if isinstance(subject, Environment) else list(subject)
+    environments = [subject] if isinstance(subject, Environment) else list(subject)
     return {
         "environments": [environment for environment in environments if offers_logs(person, environment)],
         "has_several": len(environments) > 1,

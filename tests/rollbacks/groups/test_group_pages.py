@@ -78,7 +78,7 @@ def test_proposal_form_leads_from_the_incident_to_a_staged_rollback(fleet):
     scope.add_environments(fleet.incident, [fleet.eu], by=fleet.rae)
     lossy = publish_lossy_playbook(fleet).playbook.slug
     browser = sign_in(fleet.rae)
-    form_url = get_incident_page(browser, fleet).context["situation"].next.panel.primary.url
+    form_url = get_incident_page(browser, fleet).context["situation"].panel.decision.secondary[-1].url
     assert form_url.startswith(NEW_URL)
     response = get_page(browser, form_url)
     assert fleet.list_changed() == []

@@ -11,7 +11,6 @@ from apps.approvals.requests.queries import list_awaiting_vote
 from apps.dashboard.environment_rows import list_unfinished_rollbacks
 from apps.deployments.services import archiving
 from apps.deployments.services.archive_guard import ArchivedError
-from apps.detection.failed_releases.rollback_offers import find_pending_rollback
 from apps.incidents import lifecycle as incidents
 from apps.incidents.duplicates import IncidentMergedError
 from apps.incidents.lifecycle.merging import merge
@@ -19,6 +18,7 @@ from apps.releases.tracking import poll_host_now
 from apps.releases.tracking.live_release import record_went_live
 from apps.rollbacks import blockers, proposals
 from apps.rollbacks.blocked_runs import list_freezable_runs
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.incident_merging import get_merge_blocker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approval_rules import withdraw_outdated
@@ -48,10 +48,11 @@ def outdate(scenario):
 
 def read_everywhere(scenario):
     """Return what each reader of pending runs finds."""
+    step = diagnose(scenario.environment).report.next_step
     return {
         "overview": list_unfinished_rollbacks(scenario.organisation.pk, FULL_VISIBILITY),
         "votes": list_awaiting_vote(scenario.ava),
-        "failed release": find_pending_rollback(scenario.bad),
+        "next step": step and step.run_id,
         "merging": get_merge_blocker(scenario.incident, scenario.incident),
         "archiving": blockers.list_unfinished_runs([scenario.environment]),
         "erasure": blockers.get_erasure_blocker(scenario.rae),

@@ -48,7 +48,7 @@ def list_facets(scenario, monkeypatch):
     """Return those of the recommendation, of the form with and without a plan, and of the approval."""
     scenario.publish(ONLY_HOSTING)
     page = sign_in(scenario.rae).get(scenario.incident.get_absolute_url())
-    recommended = page.context["situation"].next.panel.changes.facets
+    recommended = page.context["situation"].panel.decision.changes.facets
     forms = get_form_facets(scenario), get_unplanned_form_facets(scenario, monkeypatch)
     return [recommended, *forms, get_approval_facets(scenario)]
 

@@ -76,7 +76,7 @@ def test_incident_has_one_notice_that_the_rollback_did_not_help(scenario, run):
     probe(run, -120, 400, failing="/")
     assert assess(run) is False
     page = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text
-    assert page.count("data-ineffective") + page.count("data-effect=") == 1
+    assert page.count("data-effect=") == 1
 
 
 def test_configuration_that_an_ineffective_rollback_kept_is_blamed_next(scenario, run):

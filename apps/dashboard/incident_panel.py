@@ -1,0 +1,84 @@
+"""The incident page's state panel, for the environment that most needs attention."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from uuid import UUID
+
+from django.urls import reverse
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import DECLARE, PROPOSE
+from apps.accounts.permissions import get_scope, get_visibility, may
+from apps.core.exceptions import ALLOWED
+from apps.health.status import get_health
+from apps.incidents.models import Incident
+from apps.rollbacks.advice import STATE_PANEL_ID, Remedy, StatePanel, build_state_panel
+from apps.rollbacks.diagnosis import Diagnosis, Rule, StateReport
+from apps.rollbacks.progress.container_logs import offers_logs
+from apps.web.decision_panel import Action, DecisionPanel, Header, Link
+
+
+def build_open_panel(
+    incident: Incident,
+    person: Person | None,
+    diagnosis: Diagnosis,
+    remedies: Sequence[Remedy],
+    *,
+    advice_query: str,
+    shows_step: bool,
+) -> StatePanel:
+    """`incident` is the viewer's copy, so it has only the environments whose internal details they may see."""
+    environment, step = diagnosis.environment, diagnosis.report.next_step
+    query = {"incident": str(incident.pk)}
+    if environment.pk != incident.environment_id:
+        query["environment"] = str(environment.pk)
+    panel = build_state_panel(
+        diagnosis,
+        person,
+        proposal_url=reverse("rollbacks:new", query=query),
+        remedies=remedies,
+        permission=may(person, PROPOSE, environment) if person else ALLOWED,
+        shows_step=shows_step,
+    )
+    link = Link("Compare options", reverse("rollbacks:advice", args=[incident.pk]) + advice_query)
+    decision = replace(panel.decision, header=replace(panel.decision.header, link=link))
+    if shows_step and step and step.rule is Rule.RECOVERED and (person is None or may(person, DECLARE, incident)):
+        url = reverse("incidents:resolve", args=[incident.pk])
+        decision = replace(decision, primary=Action("Resolve incident", url=url, hook="dialog-link"))
+    environments = [incident.environment, *(row.environment for row in incident.additional_environments)]
+    log_environments = [row for row in environments if person and offers_logs(person, row)]
+    return replace(panel, decision=decision, log_environments=log_environments)
+
+
+def add_group_action(
+    panel: StatePanel, incident: Incident, person: Person | None, reports: Mapping[UUID, StateReport]
+) -> StatePanel:
+    """Offer one approval for all the environments with a faulty release that the person may roll back."""
+    environments = [incident.environment, *(row.environment for row in incident.additional_environments)]
+    count = sum(
+        person is None or get_visibility(person, PROPOSE).includes(get_scope(environment))
+        for environment in environments
+        if (step := reports[environment.pk].next_step) and step.rule is Rule.FAULTY_RELEASE
+    )
+    if count < 2:
+        return panel
+    url = reverse("rollbacks:new_group", query={"incident": str(incident.pk)})
+    return panel.with_secondary(Action(f"Roll back {count} environments", url=url))
+
+
+def build_resolved_panel(incident: Incident, diagnosis: Diagnosis) -> StatePanel:
+    """State what is still observed, because resolving an incident repairs nothing."""
+    environment, is_failing = diagnosis.environment, get_health(diagnosis.environment).is_failing
+    report = StateReport(observed=diagnosis.report.observed)
+    header = Header(icon="check", title="Resolved", caption="The incident ended", at=incident.resolved_at)
+    postmortem = Action("Open post-mortem", url=reverse("postmortems:postmortem", args=[incident.pk]))
+    if not is_failing and not report.observed:
+        return StatePanel(
+            environment, report, DecisionPanel(id=STATE_PANEL_ID, header=header, primary=postmortem), "resolved"
+        )
+    header = replace(header, icon="activity", title=f"{environment} is failing" if is_failing else header.title)
+    url = reverse("releases:service", args=[environment.service.slug], query={"environment": environment.name})
+    decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=(Action("View service", url=url), postmortem))
+    return StatePanel(environment, report, decision, "failing" if is_failing else "neutral")

@@ -1,0 +1,243 @@
+"""Presents an environment's `StateReport` as a panel. `rollbacks/_state_panel.html` renders it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from urllib.parse import urlencode
+
+from django.urls import reverse
+
+from apps.accounts.models import Person
+from apps.core.exceptions import PermissionResult
+from apps.deployments.models import Deployment, Environment
+from apps.health.status import get_health
+from apps.playbooks.definition import Operation
+from apps.releases.tracking import compare_deployments
+from apps.releases.tracking.live_status import get_live_status
+from apps.rollbacks.advice.facets import (
+    CHANGED_BY_PLAYBOOK,
+    EARLIER_VALUES,
+    describe_differences,
+    describe_schema,
+    describe_variables,
+)
+from apps.rollbacks.advice.remedies import Remedy
+from apps.rollbacks.diagnosis import (
+    Advice,
+    Diagnosis,
+    NextStep,
+    Rule,
+    StateReport,
+    StoredDecision,
+    find_decision,
+    get_overdue_time,
+)
+from apps.rollbacks.planning import RecommendedRollback, RiskCode, has_newer_release
+from apps.rollbacks.progress.container_logs import offers_logs
+from apps.web.decision_panel import (
+    NO_CHANGE,
+    Action,
+    Changes,
+    DecisionPanel,
+    Facet,
+    Facets,
+    Header,
+    Risk,
+    RiskRank,
+    Risks,
+    Status,
+    Transition,
+)
+
+STATE_PANEL_ID = "state"
+UNKNOWN_LOSS_TEXT = "The plan lists all data loss before you submit it."
+FLAG_OPERATIONS = (Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS)
+ADVICE_ICONS = {
+    Advice.UNDO: "rotate-ccw",
+    Advice.REVIEW_WORSE_OUTCOME: "triangle-alert",
+    Advice.FOLLOW_RUN: "list-checks",
+    Advice.RESOLVE: "check",
+    Advice.DEPLOY_FIX: "rocket",
+    Advice.TURN_OFF_FLAGS: "flag",
+    Advice.RESTORE_CONFIGURATION: "key-round",
+}
+
+
+@dataclass(frozen=True)
+class StatePanel:
+    """One viewer's panel. It is internal information, so never put it in a shared fragment."""
+
+    environment: Environment
+    report: StateReport
+    decision: DecisionPanel
+    tone: str  # "step", "failing", "neutral" or "resolved"
+    response: StoredDecision | None = None  # says why no rollback has started by itself
+    overdue_since: datetime | None = None  # the last evaluation, if no worker has made the next one
+    log_environments: Sequence[Environment] = ()  # those whose logs the viewer may ask for
+
+    def with_secondary(self, action: Action) -> StatePanel:
+        return replace(self, decision=replace(self.decision, secondary=(*self.decision.secondary, action)))
+
+
+def get_urgency(report: StateReport) -> int:
+    """Return a sort key that selects the report to show first. It is 0 if nothing is wrong or left to do."""
+    rule = report.next_step.rule if report.next_step else None
+    if rule is Rule.WORSE_RUN:
+        return 4
+    if rule is Rule.FAULTY_RELEASE:
+        return 3
+    return 2 if report.observed else int(rule is not None)
+
+
+def build_state_panel(
+    diagnosis: Diagnosis,
+    person: Person | None,
+    *,
+    proposal_url: str,
+    remedies: Sequence[Remedy],
+    permission: PermissionResult,
+    shows_step: bool = True,
+) -> StatePanel:
+    """`permission` is the viewer's to propose a run. Turn off `shows_step` if the page has the panel of its run."""
+    environment, step = diagnosis.environment, diagnosis.report.next_step
+    actions = [Action(row.label, url=row.url, icon=row.icon) for row in remedies]
+    actions.append(Action("Roll back", url=proposal_url, icon="undo-2"))
+    if step and shows_step:
+        icon = ADVICE_ICONS.get(step.advice, "undo-2")
+        header = Header(icon=icon, title=step.title, caption=f"Next step for {environment}")
+        decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions))
+        decision, tone = _add_step(decision, diagnosis, step, proposal_url, remedies), "step"
+    else:
+        is_failing = bool(diagnosis.report.observed) and get_health(environment).is_failing
+        header, tone = _build_neutral_header(environment, is_failing), "failing" if is_failing else "neutral"
+        decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions))
+    if not permission:
+        run_link = decision.primary if step and step.run_id and step.rule is not Rule.AWAITING_FIX else None
+        decision = replace(decision.without_actions(permission.reason), primary=run_link)
+    return StatePanel(
+        environment,
+        diagnosis.report,
+        decision,
+        tone,
+        response=find_decision(environment),
+        overdue_since=get_overdue_time(environment),
+        log_environments=[environment] if person and offers_logs(person, environment) else [],
+    )
+
+
+def get_run_action(step: NextStep) -> Action:
+    """Return the link to the run that the step is about."""
+    labels = {Advice.UNDO: "Review undo", Advice.RESOLVE: "View outcome"}
+    return Action(labels.get(step.advice, step.title), url=reverse("rollbacks:detail", args=[step.run_id]))
+
+
+def _build_neutral_header(environment: Environment, is_failing: bool) -> Header:
+    live = None if get_live_status(environment).is_in_doubt else environment.live
+    title = f"{environment} is failing" if is_failing else str(environment)
+    return Header(icon="activity", title=title, caption=f"{live.version} is live" if live else "")
+
+
+def _add_step(
+    panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep, proposal_url: str, remedies: Sequence[Remedy]
+) -> DecisionPanel:
+    if step.advice is Advice.DEPLOY_FIX:
+        return _add_fix(panel, diagnosis, step)
+    if step.advice is Advice.TURN_OFF_FLAGS:
+        return _add_flags(panel, step, next((row for row in remedies if row.operation in FLAG_OPERATIONS), None))
+    if step.rule is Rule.FAULTY_RELEASE:
+        return _add_rollback(panel, diagnosis, step, proposal_url)
+    note = diagnosis.environment.jobs_caveat if step.rule is Rule.RECOVERED else ""
+    return replace(panel, primary=get_run_action(step), note=note)
+
+
+def _promote(panel: DecisionPanel, action: Action, secondary_url: str) -> DecisionPanel:
+    return replace(panel, primary=action, secondary=tuple(row for row in panel.secondary if row.url != secondary_url))
+
+
+def _add_fix(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep) -> DecisionPanel:
+    """State why no rollback is advised, because its button stays."""
+    if step.rule is Rule.FAULTY_RELEASE:
+        conflict, refusal = diagnosis.choice.schema_conflict, diagnosis.choice.refusal
+        panel = replace(panel, note=conflict.explanation if conflict else refusal.reason if refusal else "")
+    action = Action("Roll forward", url=reverse("rollbacks:roll_forward", args=[diagnosis.environment.pk]))
+    if has_newer_release(diagnosis.environment):
+        return replace(panel, primary=action)
+    return replace(panel, secondary=(*panel.secondary, action))  # the form also lists unregistered builds
+
+
+def _add_flags(panel: DecisionPanel, step: NextStep, remedy: Remedy | None) -> DecisionPanel:
+    if remedy is None:
+        return replace(panel, note="No available playbook turns off flags.")
+    changes = Changes(transitions=tuple(Transition(subject=f"`{flag}`", target="Off") for flag in step.flags))
+    panel = replace(panel, changes=changes, risks=Risks(summary=UNKNOWN_LOSS_TEXT))
+    return _promote(panel, Action(remedy.label, url=remedy.url), remedy.url)
+
+
+def _add_rollback(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep, proposal_url: str) -> DecisionPanel:
+    """Add the Changes and Risks that are stored. Only a plan shows the rest."""
+    recommended = diagnosis.choice.recommended
+    assert recommended is not None
+    target, eligibility = recommended.target, recommended.target.eligibility
+    source = diagnosis.environment.rollback_source(target.deployment)
+    status = Status(eligibility.status, "target_status", eligibility.label)
+    transition = Transition(
+        source=source.version if source else "",
+        target=target.deployment.version,
+        status=Status("warn", "finding", eligibility.label) if eligibility.skipped_label else status,
+        note="(earlier configuration)" if target.restores_configuration else "",
+    )
+    conflict = diagnosis.choice.schema_conflict
+    panel = replace(
+        panel,
+        changes=Changes(transitions=(transition,), facets=_build_facets(recommended, source)),
+        note="" if conflict is None or recommended.risk == conflict.risk else conflict.explanation,
+    )
+    risks = list(_iter_risks(recommended, source))
+    if mismatch := diagnosis.target_mismatch:  # the server may need work first, so the button stays secondary
+        risks = [Risk(RiskRank.WARNING, detail=mismatch, code=RiskCode.MISMATCH)] + [
+            risk for risk in risks if risk.code != RiskCode.MISMATCH
+        ]
+    else:
+        query = urlencode(recommended.form_params)
+        label = "Restore configuration" if step.advice is Advice.RESTORE_CONFIGURATION else "Roll back"
+        panel = _promote(panel, Action(label, url=f"{proposal_url}&{query}" if query else proposal_url), proposal_url)
+    return replace(panel, risks=Risks(tuple(risks), summary=UNKNOWN_LOSS_TEXT))
+
+
+def _iter_risks(recommended: RecommendedRollback, source: Deployment | None) -> Iterator[Risk]:
+    target, risk = recommended.target, recommended.risk
+    losses = source.losses if source and not target.is_configuration_only else ()
+    yield from (Risk(RiskRank.DATA_LOSS, str(loss)) for loss in losses)
+    if risk and not risk.repeats_status:
+        rank = RiskRank.WARNING if risk.level == "warn" else RiskRank.NOTE
+        yield Risk(rank, detail=risk.message, code=risk.code)
+    message = risk.message if risk else ""
+    if target.state != "usable" and target.usable_reason not in message:
+        yield Risk(RiskRank.NOTE, detail=target.usable_reason)
+    if target.staleness not in message:
+        yield Risk(RiskRank.NOTE, detail=target.staleness)
+
+
+def _build_facets(recommended: RecommendedRollback, source: Deployment | None) -> Facets:
+    """Variables and flags state how the releases differ, because the playbook decides what happens to them."""
+    database = _describe_database(recommended)
+    if source is None:
+        return Facets(database=database)
+    target = recommended.target.deployment
+    change = compare_deployments(target, source)
+    code = Facet(f"Reverts to `{target.commit[:7]}`" if target.commit else "Replaced")
+    new_flags = set(source.flags) - set(target.flags)
+    return Facets(
+        code=code if change.is_build_changed else NO_CHANGE,
+        variables=EARLIER_VALUES if recommended.target.restores_configuration else describe_variables(change),
+        database=database,
+        flags=describe_differences(len(new_flags)) if new_flags else None,
+    )
+
+
+def _describe_database(recommended: RecommendedRollback) -> Facet:
+    if recommended.repairs_schema:
+        return Facet("Repairs the schema", "warning")
+    return CHANGED_BY_PLAYBOOK if recommended.playbook else describe_schema(recommended.schema_verdict)
