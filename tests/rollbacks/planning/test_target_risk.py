@@ -15,7 +15,7 @@ from apps.releases.targets import Trial, list_targets, store_mismatches
 from apps.releases.targets.trial_results import PathComparison, PathOutcome
 from apps.rollbacks.planning import RiskCode, find_worst_risks
 from apps.rollbacks.planning.target_risk import TargetRisk
-from apps.rollbacks.views.proposal_panel import list_selection_risks
+from apps.rollbacks.views.proposal_panel import list_target_risks
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.html import compact_html
 from tests.releases.support.release_verdicts import create_scoped_user
@@ -110,7 +110,7 @@ def test_mismatch_with_an_earlier_live_release_is_ignored():
 @pytest.mark.parametrize(("plan", "codes"), [(None, [RiskCode.MISMATCH]), ({"steps": []}, [])])
 def test_form_does_not_repeat_the_mismatches_of_its_plan(plan, codes):
     risk = TargetRisk(RiskCode.MISMATCH, "The port has moved.")
-    assert [row.code for row in list_selection_risks(SimpleNamespace(plan=plan), None, risk)] == codes
+    assert [row.code for row in list_target_risks(SimpleNamespace(plan=plan), risk)] == codes
 
 
 def test_missing_migration_reports_are_a_risk_only_with_a_sign_of_a_database():
