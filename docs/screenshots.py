@@ -106,8 +106,8 @@ def wait_for_state(page: Page, *states: str) -> None:
 
 
 def wait_for_recovery(page: Page) -> None:
-    """Wait until the run's result reports a healthy environment, which can be a minute after its last step."""
-    page.locator(".outcome-done[data-result]").wait_for(timeout=MAX_WAIT_SECONDS * 1000)
+    """Wait until the run's result has its figures, which can be a minute after its last step."""
+    page.locator("[data-result] [data-figures]").wait_for(timeout=MAX_WAIT_SECONDS * 1000)
 
 
 def arm_fault(page: Page) -> None:

@@ -171,10 +171,10 @@ class RegressionChange:
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """A worse outcome `has_ended` once its target is replaced, or is no longer worse without that (`is_repaired`).
+    """What was measured `assessed_after_seconds` after the run's approval. The conditions say what became of it.
 
-    Any outcome that left a failure ends if the target then works without another switch (`has_target_recovered`).
     `has_regression` means that the verdict rests on a regression that verification found in both releases.
+    Only earlier versions, which followed the target, set `has_ended`, `is_repaired` and `has_target_recovered`.
     """
 
     verdict: OutcomeVerdict
@@ -185,6 +185,7 @@ class RunOutcome:
     has_regression: bool = False
     has_target_recovered: bool = False
     regressions: tuple[RegressionChange, ...] = ()
+    assessed_after_seconds: float | None = None
 
     @classmethod
     def parse(cls, stored: Mapping[str, Any]) -> Self:
@@ -201,6 +202,7 @@ class RunOutcome:
             has_regression=stored.get("has_regression", False),
             has_target_recovered=stored.get("has_target_recovered", False),
             regressions=tuple(parse_stored(RegressionChange, row) for row in stored.get("regressions", [])),
+            assessed_after_seconds=stored.get("assessed_after_seconds"),
         )
 
     @property
@@ -254,11 +256,6 @@ class RunOutcome:
         return self.is_adverse or self.is_ineffective
 
     @property
-    def has_standing_failure(self) -> bool:
-        """Whether the service failed on the target, and was not seen to recover on it."""
-        return self.has_left_failure and not self.has_target_recovered
-
-    @property
     def is_adverse(self) -> bool:
         return self.is_worse or self.has_remaining_fault
 
@@ -297,10 +294,6 @@ def match_made_worse(prefix: str = "") -> Q:
 
 def match_target_recovered(prefix: str = "") -> Q:
     return _match_stored(prefix, has_target_recovered=True)
-
-
-def match_ended(prefix: str = "") -> Q:
-    return _match_stored(prefix, has_ended=True)
 
 
 def _match_stored(prefix: str, **values: object) -> Q:

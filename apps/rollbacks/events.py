@@ -28,6 +28,7 @@ DID_NOT_HELP = register_event_kind(
 EFFECT_UNKNOWN = register_event_kind("rollback.left_unassessed", "No verdict on {reference}. {reason}")
 PARTLY_HELPED = register_event_kind("rollback.partly_helped", "{reference} helped only in part. {reason}")
 MADE_WORSE = register_event_kind("rollback.outcome_worsened", "{reference} made things worse. {reason}")
+# Only earlier versions recorded these two.
 WORSE_OUTCOME_ENDED = register_event_kind(
     "rollback.regression_ended", "The service is no longer worse than before {reference}."
 )

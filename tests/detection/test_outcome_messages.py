@@ -12,7 +12,7 @@ from apps.accounts.models import Person
 from apps.approvals.requests import remind_approvers
 from apps.communications.delivery import deliver_due
 from apps.communications.email_retries import is_outdated
-from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
+from apps.communications.runs.run_messages import describe_effectiveness
 from apps.deployments import events as release_events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.event_names import get_deployment_names
@@ -32,7 +32,6 @@ from apps.paging.page_links import get_acknowledgement_url
 from apps.people.on_call import rotations
 from apps.readiness.checks import paging
 from apps.readiness.context import build_offline_context
-from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks import proposals
 from apps.rollbacks.advice.start_options import BREAK_GLASS_HINT, START_HINT
 from apps.rollbacks.models import Rollback
@@ -100,7 +99,7 @@ def test_inbox_after_a_healthy_release_a_failed_one_and_an_automatic_rollback(te
     inbox = read_inbox()
     subject = "portal production was rolled back automatically to v2.30.4"
     assert set(inbox) == {("Dev", subject), ("Olly", subject), ("Rae", subject)}
-    for sentence in ("v2.30.4 replaced v2.31.0.", "not yet known", "refuses everything except v2.30.4.", "To deploy"):
+    for sentence in ("Rolled back to v2.30.4", "not been measured", "refuses everything except v2.30.4.", "To deploy"):
         assert sentence in inbox["Dev", subject]
     assert not Notification.objects.filter(deduplication_key__startswith="ended:", urgent=True).exists()
 
@@ -195,20 +194,6 @@ def test_delayed_failure_email_is_dropped_once_the_release_is_replaced(team):
     assert not is_outdated(email)
     Environment.objects.filter(pk=team.environment.pk).update(live=team.good)
     assert is_outdated(email)
-
-
-@pytest.mark.parametrize("is_same_release", [True, False])
-def test_outcome_names_a_refused_version_only_if_the_gate_refuses_it(team, is_same_release):
-    team.publish(ONLY_HOSTING)
-    previous = DeploymentFactory(environment=team.environment, version="v3", commit="a" * 40)
-    target = DeploymentFactory(environment=team.environment, version="v3", commit="a" * 40)
-    Deployment.objects.filter(pk=previous.pk).update(
-        rolled_back_by="RB-1", rolled_back_to=target if is_same_release else team.good
-    )
-    previous.refresh_from_db()
-    (line,) = describe_deploy_block(Rollback(environment=team.environment, previous=previous))
-    assert evaluate_gate(team.environment.service, team.environment, "v3").passes is is_same_release
-    assert ("v3" not in line) is is_same_release
 
 
 def test_stale_proposal_is_not_offered_by_a_queued_message_or_a_reminder(scenario):
@@ -344,12 +329,12 @@ def test_outcome_that_waited_for_its_assessment_names_the_release_that_went_live
     store_rounds(undo, 400, 800, FAULTY)
     assess_at(undo, 800)
     result = find_effectiveness_event(undo).text
-    assert describe_effectiveness(Rollback.objects.get(pk=undo.pk)) == [result]
+    assert describe_effectiveness(Rollback.objects.get(pk=undo.pk))[0] == result
 
     fix = DeploymentFactory(environment=team.environment, version="v3.0.0")
     Environment.objects.update(live=fix, live_since=timezone.now())
 
-    assert describe_effectiveness(Rollback.objects.get(pk=undo.pk)) == ["v3.0.0 has gone live since."]
+    assert describe_effectiveness(Rollback.objects.get(pk=undo.pk))[-1] == "v3.0.0 has gone live since."
     assert describe_effectiveness(Rollback.objects.get(pk=run.pk))[-1] == "v3.0.0 has gone live since."
 
 

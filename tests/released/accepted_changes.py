@@ -44,6 +44,7 @@ ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the rea
     "event_handlers: request missing pages was removed": "a migration does its outstanding work",
     "event_handlers: announce failed verifications was removed": "the response loop finds them from stored state",
     "event_handlers: announce stuck rollouts was removed": "the response loop finds them from stored state",
+    "event_handlers: withdraw the advice to undo was removed": "the offer to undo ends with its condition",
     "event_handlers: apply update deadlines was removed": "chat steps no longer set the update deadline",
 }
 

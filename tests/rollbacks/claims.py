@@ -25,11 +25,11 @@ RELEASE_CLAIM = re.compile(
 )
 STAKEHOLDER_RELEASE_CLAIM = re.compile(r"(?i)\broll(?:ed|ing) back\b")
 RESULT_WORDS = {
-    "release": r"Rolled back|Live now v|is healthy on|\(completed, not verified\)",
-    "flags": r"Turned off",
-    "data": r"Restored data to \d",
-    "configuration": r"Reverted [A-Z_]+",
-    "build": r"Shipped hotfix/|Revert(ed)? #\d+",
+    "release": r"[Rr]olled back to|Live now v|\(completed, not verified\)",
+    "flags": r"[Tt]urned off",
+    "data": r"[Rr]estored data to \d",
+    "configuration": r"[Rr]everted [A-Z_]+",
+    "build": r"[Ss]hipped hotfix/|[Rr]evert(ed)? #\d+",
 }
 
 

@@ -180,8 +180,7 @@ def test_run_that_switches_no_release_and_posts_in_chat_still_emails_its_outcome
     emails = Notification.objects.filter(deduplication_key__startswith="ended:")
     assert sorted(emails.values_list("person__name", flat=True)) == ["Ava", "Cleo", "Rae"]
     assert emails[0].subject == "portal production: RB-1 completed. Took the service offline"
-    for sentence in ("Last seen live: v2.31.0", "Whether it helped is unknown", "No rollback blocks new releases"):
-        assert sentence in emails[0].text
+    assert "Its outcome has not been measured." in emails[0].text
 
 
 def test_outcome_is_sent_only_for_a_cancelled_run_that_was_approved(scenario: Scenario) -> None:

@@ -116,7 +116,7 @@ def assert_stale_page_disables_voting(page: Page, demo: Demo) -> None:
 def assert_timeline_has_no_gaps_or_duplicates(observer: Page, demo: Demo, incident_path: str, token: str) -> None:
     """A timeline that stayed open throughout matches a freshly loaded one."""
     assert_live(observer)
-    expect(observer.locator("[data-result]")).to_contain_text(re.compile("completed in|is healthy on"))
+    expect(observer.locator("[data-result]")).to_contain_text("Completed in")
     latest_seq = _get_latest_seq(demo, incident_path, token)
     streamed_ids = _get_entry_ids(observer)
     assert sorted(set(streamed_ids), reverse=True) == sorted(streamed_ids, reverse=True), "an entry is duplicated"

@@ -124,7 +124,6 @@ def read_run_page(page: Element, run: Json) -> View:
     panel = page.find(id=f"panel-{run['id']}")
     assert panel, "The run page has no panel."
     return View(
-        health=_read_panel_health(panel),
         advice=Advice.UNDO if _offers_undo(panel) else None,
         outcome=panel.find_value("data-outcome"),
         text=panel.text,

@@ -33,12 +33,11 @@ def announce_assessment(event: Event) -> None:
     run = Rollback.objects.get(pk=event.subject_id)
     is_sent = send_group_outcome(run.group) if run.group else send_run_outcome(run)
     is_worse = event.kind == events.MADE_WORSE.name and run.is_still_worse
-    if run.outcome and run.outcome.has_target_recovered:
+    if run.has_target_recovered:
         return
     if not is_worse and not (event.kind == events.DID_NOT_HELP.name and run.group_or_self.finished_at):
         return
-    advice = [f"Check the other environments of {run.group.reference} too."] if run.group else []
-    text = "\n".join([*describe_effectiveness(run), *advice, *describe_deploy_block(run)])
+    text = "\n".join([*describe_effectiveness(run), *describe_deploy_block(run)])
     deduplication_key = f"made-worse:{run.pk}" if is_worse else f"did-not-help:{run.group_or_self.pk}"
     sent_outcomes = get_sent_outcomes(run.group_or_self)
     is_announced = is_sent or sent_outcomes.filter(created_at__gt=event.recorded_at).exists()
@@ -54,27 +53,6 @@ def announce_assessment(event: Event) -> None:
         )
     if not run.is_unattended_drill:
         _post_in_chats(run, text, deduplication_key, NotificationKind.RUN_WARNING)
-
-
-@event_handler("withdraw the advice to undo", events.WORSE_OUTCOME_ENDED)
-def announce_repair(event: Event) -> None:
-    """Tell those who were advised to undo a rollback that they no longer need to."""
-    run = Rollback.objects.get(pk=event.subject_id)
-    if not (run.outcome and run.outcome.is_repaired and run.is_target_in_place) or run.is_unattended_drill:
-        return
-    state = "has recovered" if run.outcome.has_target_recovered else "is no longer worse than the release it replaced"
-    text = f"{run.target.version} {state} in {run.environment}. There is no need to undo {run.reference}."
-    deduplication_key = f"no-longer-worse:{run.pk}"
-    if get_sent_outcomes(run.group_or_self).exists():
-        send_outcome(
-            [run],
-            lambda visibility: text,
-            subject=fit_subject("{}: no need to undo {}", run.environment, run.reference),
-            deduplication_key=deduplication_key,
-            kind=NotificationKind.RUN_OUTCOME,
-            link_url=run.get_absolute_url(),
-        )
-    _post_in_chats(run, text, deduplication_key, NotificationKind.RUN_OUTCOME)
 
 
 def _post_in_chats(run: Rollback, text: str, deduplication_key: str, kind: NotificationKind) -> None:
@@ -114,8 +92,7 @@ def warn_of_follow_up_checks(event: Event) -> None:
     if chat := find_connection(CHAT_ROLE, run.incident, run.organisation_id):
         lines = [text, settings.BASE_URL + run.get_absolute_url()]
         if run.group:
-            group_url = settings.BASE_URL + run.group.get_absolute_url()
-            lines.append(f"Check the other environments of {run.group.reference} too: {group_url}")
+            lines.append(f"{run.group.reference}: {settings.BASE_URL}{run.group.get_absolute_url()}")
         else:
             deduplication_key = f"not-well:{stage.pk}"
         enqueue_in_thread(
@@ -142,5 +119,5 @@ def _is_news(run: Rollback) -> bool:
 def _is_in_outcome_message(run: Rollback) -> bool:
     """Return whether the outcome message has reported that the service fails, or is about to."""
     if outcome := run.outcome:
-        return outcome.has_standing_failure and not outcome.is_repaired
+        return outcome.has_left_failure and not run.has_target_recovered
     return not get_sent_outcomes(run.group_or_self).exists() and expect_outcome(run)

@@ -83,9 +83,8 @@ def _get_end_label(status: GroupStatus) -> str:
 
 def _build_outcome_renderer(status: GroupStatus) -> Callable[[Visibility], str]:
     group = status.group
-    has_succeeded = group.state == RollbackState.SUCCEEDED
     label = _get_end_label(status)
-    summary = "All required steps and checks passed in every environment." if has_succeeded else group.reason
+    reasons = [] if group.state == RollbackState.SUCCEEDED else [group.reason]
     details = {
         member: [
             f"\n{member.environment}: {get_effects(member).result}.",
@@ -97,7 +96,7 @@ def _build_outcome_renderer(status: GroupStatus) -> Callable[[Visibility], str]:
     }
 
     def render(visibility: Visibility) -> str:
-        lines = [f"{label}: {group.title}", summary, *group_progress.describe_stages(status, visibility)]
+        lines = [f"{label}: {group.title}", *reasons, *group_progress.describe_stages(status, visibility)]
         for member in group_progress.filter_visible(list(details), visibility):
             lines += details[member]
         return "\n".join(lines)

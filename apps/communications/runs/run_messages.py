@@ -12,7 +12,7 @@ from apps.accounts.permissions import Visibility as ScopeVisibility
 from apps.approvals.rules import requires_redeployment_approval
 from apps.chat import group_progress
 from apps.communications.approvals.approval_messages import format_request_subject
-from apps.deployments.models import Deployment, RunPurpose
+from apps.deployments.models import Deployment
 from apps.notifications.outbox import fit_subject
 from apps.playbooks.definition import Operation
 from apps.releases.gate import find_verdicts, get_pin_block_reason, list_blocking_rollbacks, resolve_release_name
@@ -26,7 +26,6 @@ from apps.rollbacks.outcomes import (
     find_worse_outcome,
     get_effects,
     get_losses,
-    get_unassessed_runs,
     prefetch_loss_data,
 )
 from apps.rollbacks.planning import EffectOutcome, Effects, load_plan
@@ -116,10 +115,10 @@ def format_started_message(run: Rollback) -> str:
 
 
 def format_ended_subject(run: Rollback) -> str:
-    is_ineffective = run.outcome is not None and run.outcome.is_ineffective and run.outcome.has_standing_failure
-    if run.is_still_worse or is_ineffective or run.purpose.restores_known_fault:
+    is_ineffective = run.outcome is not None and run.outcome.is_ineffective
+    if run.made_worse or is_ineffective or run.purpose.restores_known_fault:
         result = "did not help" if is_ineffective else _get_end_label(run).lower()
-        result = "made things worse" if run.is_still_worse else result
+        result = "made things worse" if run.made_worse else result
         return fit_subject(f"{{}}: {run.purpose.noun} {run.reference} {result}", run.environment)
     effects = get_effects(run)
     if _has_rolled_back(run, effects):
@@ -132,29 +131,18 @@ def format_ended_subject(run: Rollback) -> str:
 
 
 def format_ended_message(run: Rollback) -> str:
-    """Describe what a run changed, whether that helped, what is now blocked, and how to deploy again."""
+    """State what a run did, what was measured before and after it, and what blocks the next release."""
     if run.is_still_worse:  # it may not have ended
         lines = [f"Action needed: {run.title}", *describe_effectiveness(run), *_describe_losses(run)]
-        return "\n".join([*lines, "", *describe_deploy_block(run)])
-    effects = get_effects(run)
-    lines = [f"{_get_end_label(run)}: {run.reference} on {run.environment}. {effects.result}."]
+        return "\n".join([*lines, *describe_deploy_block(run)])
+    lines = [f"{_get_end_label(run)}: {run.reference} on {run.environment}. {get_effects(run).result}."]
     if run.incident.environment_id == run.environment_id:  # otherwise a reader may have no access to the incident
         lines.append(f"{run.incident.severity} {run.incident.reference}: {run.incident.title}")
     if _is_automatic(run):
         lines.append("It started automatically under a pre-approval.")
-    if failure := load_summary(run):  # None unless the run has failed or was cancelled
-        lines += failure.lines
-    elif run.previous and _has_rolled_back(run, effects):
-        lines.append(f"{run.target.version} replaced {run.previous.version}. All required steps and checks passed.")
-    elif run.purpose is RunPurpose.UNDO and run.state == RollbackState.SUCCEEDED:
-        lines.append(f"The undo restored {run.target.version}.")
-    else:
-        lines.append("All required steps and checks passed." if run.state == RollbackState.SUCCEEDED else run.reason)
-        if run.is_target_in_place:  # a later release is not this run's result
-            lines.append(f"Last seen live: {run.environment.live}")
-    if failure is None:  # a failure summary lists the losses itself
-        lines += _describe_losses(run)
-    return "\n".join([*lines, "", *describe_effectiveness(run), "", *describe_deploy_block(run)])
+    failure = load_summary(run)  # None unless the run has failed or was cancelled
+    lines += failure.lines if failure else _describe_losses(run)
+    return "\n".join([*lines, *describe_effectiveness(run), *describe_deploy_block(run)])
 
 
 def find_successor(run: Rollback) -> Deployment | None:
@@ -186,87 +174,47 @@ def _is_automatic(run: Rollback) -> bool:
 
 
 def describe_effectiveness(run: Rollback) -> list[str]:
-    """State whether a rollback helped. If it made things worse, say what to do.
-
-    The message waits for the assessment, so another release may have replaced the target by now.
-    """
-    successor = find_successor(run)
-    if successor is None:
-        return _describe_assessment(run)
-    # An undo's result describes the restored release in the present tense.
-    lines = [] if run.purpose.restores_known_fault else _describe_assessment(run)
-    return [*lines, f"{successor.version} has gone live since."]
-
-
-def _describe_assessment(run: Rollback) -> list[str]:
-    if run.outcome and run.outcome.has_target_recovered:
-        return [f"{run.target.version} failed at first, but has recovered without another switch."]
-    if result := find_effectiveness_event(run):
-        failed_stages = run.stages.filter(state=StageState.FAILED)
-        failed_checks = [f"Follow-up checks failed: {stage.message}" for stage in failed_stages]
-        if run.outcome and run.outcome.has_helped:
-            return [
-                f"{result.text} {run.environment.jobs_caveat}".rstrip(),
-                *_describe_schema_risk(run),
-                *failed_checks,
-            ]
-        return [result.text, *_describe_worse_outcome(run), *failed_checks]
-    if run.purpose.is_backward and get_unassessed_runs().filter(pk=run.pk).exists():
-        return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]
-    is_completed_rollback = run.purpose.is_backward and run.state == RollbackState.SUCCEEDED
-    return (
-        ["Whether it helped is unknown, because the portal does not assess this run."] if is_completed_rollback else []
-    )
-
-
-def _describe_schema_risk(run: Rollback) -> list[str]:
-    """Checks that pass do not settle this risk, because other pages can use the objects that changed."""
-    risk = load_plan(run).get("schema_risk")
-    return [f"Accepted risk, which the checks do not rule out: {risk.rstrip('.')}."] if risk else []
-
-
-def _describe_worse_outcome(run: Rollback) -> list[str]:
-    if run.outcome is None or not run.outcome.is_worse:
-        return []
-    worse = find_worse_outcome(run)
-    if worse is None:
-        return ["The service has since recovered, or its release has changed."]
-    undo_url = settings.BASE_URL + (worse.undo_run or run).get_absolute_url()
-    lines = [worse.undo_refusal] if worse.undo_refusal else [f"Undo rollback: {undo_url}", worse.undo_description]
-    lines += [f"{row.path}: {row.before.label} before, {row.after.label} after" for row in run.outcome.paths]
-    lines += [f"Accepted risk: {risk}" for risk in worse.accepted_risks]
-    if worse.schema_url:
-        lines.append(f"Schema changes: {settings.BASE_URL}{worse.schema_url}")
+    """State what was measured around the run and, while it is worse, how to undo it."""
+    outcome, verdict = run.outcome, find_effectiveness_event(run)
+    lines = [outcome.figures] if outcome and outcome.figures else []
+    # Figures that show no fault say more than the reason for having no verdict.
+    is_redundant = bool(lines and outcome and outcome.is_unknown and not (outcome.is_adverse or outcome.changed_after))
+    if verdict and not is_redundant:
+        lines.insert(0, verdict.text)
+    if verdict is None and run.purpose.is_backward and run.state == RollbackState.SUCCEEDED:
+        lines.append("Its outcome has not been measured.")
+    lines += [f"Follow-up checks failed: {stage.message}" for stage in run.stages.filter(state=StageState.FAILED)]
+    if successor := find_successor(run):
+        lines.append(f"{successor.version} has gone live since.")
+    if worse := find_worse_outcome(run):
+        undo_url = settings.BASE_URL + (worse.undo_run or run).get_absolute_url()
+        lines += [worse.undo_refusal] if worse.undo_refusal else [f"Undo rollback: {undo_url}", worse.undo_description]
+        lines += [f"When the plan was made: {risk}" for risk in worse.accepted_risks]
+        if worse.schema_url:
+            lines.append(f"Schema changes: {settings.BASE_URL}{worse.schema_url}")
     return lines
 
 
 def describe_deploy_block(run: Rollback) -> list[str]:
-    """State what blocks deployments to the run's environment now, and how to deploy again."""
+    """State what would stop a new release in the run's environment, if anything."""
     environment = run.environment
     pin = get_active_pin(environment)
     if pin is None:
-        if run.previous and run.previous.rolled_back_by and _is_refused(run.previous):
-            return [f"The deploy gate refuses {run.previous.version}, which was rolled back. Deploy a new release."]
-        return ["No rollback blocks new releases at the deploy gate."]
-    if not requires_redeployment_approval(environment):
-        lines = ["The deploy gate refuses rolled-back releases. A new release needs no redeployment approval."]
-        if environment.hold_reason:
-            lines.append(environment.hold_reason)
-        elif pin.is_enforced_by_provider:
-            lines.append(f"The host keeps {environment.name} on {pin.deployment.version} until someone rolls forward.")
-        return lines
-    exempt = [pin.deployment, *environment.deployments.filter(pk__in=pin.exempt_deployment_ids)]
-    allowed = list(dict.fromkeys(deployment.version for deployment in exempt if not _is_refused(deployment)))
-    exception = f" except {join_names(allowed, 'and')}" if allowed else ""
-    path = reverse("releases:redeployments", args=[environment.service.slug, environment.name])
-    lines = [
-        f"Releases are blocked: without approval, the deploy gate refuses everything{exception}.",
-        f"To deploy again, submit the root cause and added tests for approval: {settings.BASE_URL}{path}",
-    ]
+        return []
+    lines = []
+    if requires_redeployment_approval(environment):
+        exempt = [pin.deployment, *environment.deployments.filter(pk__in=pin.exempt_deployment_ids)]
+        allowed = list(dict.fromkeys(deployment.version for deployment in exempt if not _is_refused(deployment)))
+        exception = f" except {join_names(allowed, 'and')}" if allowed else ""
+        path = reverse("releases:redeployments", args=[environment.service.slug, environment.name])
+        lines += [
+            f"Without approval, the deploy gate refuses everything{exception}.",
+            f"To deploy again, request approval: {settings.BASE_URL}{path}",
+        ]
     if environment.hold_reason:
         lines.append(environment.hold_reason)
     elif pin.is_enforced_by_provider:
-        lines.append(f"Even then, {environment.name} stays on {pin.deployment.version} until someone rolls forward.")
+        lines.append(f"The host keeps {environment.name} on {pin.deployment.version} until someone rolls forward.")
     return lines
 
 

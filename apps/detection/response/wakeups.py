@@ -52,8 +52,6 @@ WAKING_EVENTS = (
     run_events.REJECTED,
     run_events.EXPIRED,
     run_events.CANCEL_REQUESTED,
-    run_events.WORSE_OUTCOME_ENDED,
-    run_events.TARGET_RECOVERED,
     *run_events.OUTCOME_EVENTS,
     events.WATCH_STARTED,
     events.WATCH_ENDED,

@@ -59,8 +59,7 @@ def find_fallback(rollback: Rollback, plan: PlanDocument, steps: Iterable[Step])
     if playbook is None:
         return None
     url = _build_proposal_url(rollback, playbook)
-    has_recovered = rollback.outcome is not None and rollback.outcome.has_target_recovered
-    is_recommended = not (rollback.is_still_worse or has_recovered) and _should_recommend(
+    is_recommended = not (rollback.is_still_worse or rollback.has_target_recovered) and _should_recommend(
         rollback, playbook, failed_steps
     )
     return Fallback(slug, playbook.name, reason, url, is_recommended)

@@ -105,7 +105,7 @@ def _load_run(rollback: Rollback, *, is_unassessed: bool) -> Run:
         replaces_live=rollback.previous_id == rollback.environment.live_id,
         incident_id=get_survivor(rollback.incident).pk,
         left_paths_failing=bool(outcome and not outcome.is_unknown and outcome.failing_after),
-        has_target_recovered=bool(outcome and outcome.has_target_recovered and rollback.is_target_in_place),
+        has_target_recovered=rollback.is_target_in_place and rollback.has_target_recovered,
         undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
     )
 

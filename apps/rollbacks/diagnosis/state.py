@@ -34,6 +34,7 @@ from apps.incidents.causes import get_present_failure, select_naming_time
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import prefetch_conditions
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState
 from apps.timeline.audit_log import get_subject_kind
@@ -131,6 +132,7 @@ def _load_runs(environments: Sequence[Environment]) -> list[Any]:
     loaded = list(rows.select_related(*related).order_by("-number"))
     for run in loaded:
         run.environment = by_id[run.environment_id]
+    prefetch_conditions([run for run in loaded if run.made_worse and run.is_target_in_place])
     prefetch_related_objects([run for run in loaded if run.made_worse], "plan", "revision")  # for `can_undo`
     return loaded
 

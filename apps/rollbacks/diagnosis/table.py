@@ -72,7 +72,7 @@ def _undo_worse_run(state: State) -> NextStep | None:
 def _find_worse_run(state: State) -> Rollback | None:
     """A roll-forward that fails is a faulty release like any other."""
     runs = (run for run in state.approved_runs if run.purpose.is_backward and run.is_still_worse)
-    return next(runs, None) if state.conditions else None
+    return next(runs, None)
 
 
 def _revert_release(state: State) -> NextStep | None:

@@ -1,4 +1,4 @@
-"""Models for rollbacks: the approved plan, the run, its steps, change attempts and follow-up checks.
+"""Models for rollbacks: the approved plan, the run, its steps and follow-up checks.
 
 Their invariants (step order, fencing, votes, freezes, final states) are enforced by the database triggers of migration
 0002, so application code cannot violate them.
@@ -13,6 +13,7 @@ from django.db import models
 from django.db.models import Exists, Func, OuterRef, Q, Value
 from django.db.models.functions import Coalesce
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.accounts.permissions import filter_visible_to
 from apps.approvals.models import ApprovalState
@@ -23,6 +24,9 @@ from apps.deployments.models import (
     RunPurpose,
     build_purpose_filter,
 )
+from apps.health.conditions import list_conditions
+from apps.health.conditions.spans import FailureSpan, find_span, select_worsened
+from apps.health.models import Condition
 from apps.health.run_outcome import RunOutcome, match_made_worse
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.stored_types import (
@@ -39,7 +43,6 @@ from apps.rollbacks.states import (
     DONE_STEP_STATES,
     EXCLUSIVE_STATES,
     FINAL_STATES,
-    AttemptState,
     RollbackState,
     StageState,
     StepApprovalState,
@@ -47,7 +50,8 @@ from apps.rollbacks.states import (
     StepState,
 )
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
+from apps.timeline.clock_state import adjust_time
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
     from apps.accounts.permissions import Principal
@@ -184,6 +188,7 @@ class Rollback(OrganisationRow):
     restores_flags_of = models.UUIDField(null=True)  # the run whose flags this one turns back on
 
     objects = RollbackQuerySet.as_manager()
+    prefetched_conditions: list[Condition] | None = None  # see `prefetch_conditions`
 
     class Meta:
         constraints = [
@@ -267,7 +272,7 @@ class Rollback(OrganisationRow):
 
     @property
     def made_worse(self) -> bool:
-        """Whether the run made things worse, and its target was not repaired. It stays true after an undo."""
+        """Whether the run made things worse. It stays true after an undo."""
         outcome = self.outcome
         return outcome is not None and outcome.made_worse
 
@@ -277,9 +282,59 @@ class Rollback(OrganisationRow):
 
     @property
     def is_still_worse(self) -> bool:
-        """Whether the run made things worse, and no repair or release has changed that."""
+        """Whether the run made things worse, and the condition that showed it is still open."""
         outcome = self.outcome
-        return outcome is not None and outcome.is_worse and not outcome.has_ended and self.is_target_in_place
+        if outcome is None or not outcome.is_worse or not self.is_outcome_current:
+            return False
+        span = self._find_span(select_worsened(outcome, self._list_later_conditions()))
+        return span.is_open if span else self.is_being_assessed  # its condition can open after the verdict
+
+    @property
+    def is_still_failing(self) -> bool:
+        """Whether what failed when the run was assessed has not ended. A later failure has nothing to do with it."""
+        span = self._find_span(self._list_later_conditions()) if self.is_outcome_current else None
+        return span is not None and span.is_open
+
+    @property
+    def has_target_recovered(self) -> bool:
+        """Whether the target failed, and then recovered without another switch."""
+        outcome = self.outcome
+        if outcome is None or outcome.has_ended or not outcome.has_left_failure or self.purpose.restores_known_fault:
+            return outcome is not None and outcome.has_target_recovered
+        span = self._find_span(self._list_later_conditions())
+        if span is None or span.recovered_at is None:
+            return False
+        switches = self.environment.live_periods.filter(started_at__range=(self.approved_at, span.recovered_at))
+        later_runs = self.environment.rollbacks.filter(number__gt=self.number, first_call_at__lte=span.recovered_at)
+        return switches.count() == 1 and not later_runs.exists()
+
+    @property
+    def is_outcome_current(self) -> bool:
+        """Whether the release that the outcome describes has not been replaced since."""
+        outcome, environment = self.outcome, self.environment
+        if outcome is None or outcome.has_ended or environment.archived_at or not self.is_target_in_place:
+            return False
+        assert environment.live_since is not None
+        return environment.live_since <= self._assessed_at or not self.has_successor
+
+    @property
+    def _assessed_at(self) -> datetime:
+        """Earlier versions did not store it, so every condition so far counts."""
+        seconds = self.outcome.assessed_after_seconds if self.outcome else None
+        if seconds is None or self.approved_at is None:
+            return timezone.now()
+        return adjust_time(self.approved_at) + timedelta(seconds=seconds)
+
+    def _find_span(self, conditions: list[Condition]) -> FailureSpan | None:
+        return find_span(conditions, self._assessed_at)
+
+    def _list_later_conditions(self) -> list[Condition]:
+        """Return the conditions that are open, or were seen after the run's first request."""
+        since = adjust_time(self.first_call_at or self.approved_at or self.proposed_at)
+        conditions = self.prefetched_conditions
+        if conditions is None:
+            conditions = list_conditions([self.environment_id], since)[self.environment_id]
+        return [row for row in conditions if row.is_open or row.last_seen_at > since]
 
     @property
     def is_target_in_place(self) -> bool:
@@ -416,81 +471,3 @@ class FollowUpStage(OrganisationRow):
 
     def ended_before(self, timestamp: datetime | None) -> bool:
         return bool(timestamp and self.finished_at and self.finished_at < timestamp)
-
-
-class Attempt(FrequentRow):
-    """One request to a provider, written before it is sent and closed with its outcome. Never deleted."""
-
-    organisation = CachedColumnForeignKey(
-        "accounts.Organisation", on_delete=models.PROTECT, related_name="attempts", db_index=False, db_constraint=False
-    )
-    rollback = TenantForeignKey(Rollback, related_name="attempts")
-    step = TenantForeignKey(Step, related_name="attempts", db_index=False)
-    position = models.PositiveSmallIntegerField()
-    kind = models.CharField(max_length=12, default="apply")
-    part = models.CharField(max_length=200, blank=True)
-    number = models.PositiveSmallIntegerField()
-    fence = models.BigIntegerField()
-    owner = models.CharField(max_length=200, blank=True)  # the process that may send it
-    idempotency_key = models.CharField(max_length=64)
-    request_digest = models.CharField(max_length=64)
-    baseline = models.JSONField(default=dict)
-    state = models.CharField(max_length=24, choices=AttemptState, default=AttemptState.IN_FLIGHT)
-    intended_at = models.DateTimeField()
-    send_before = models.DateTimeField()  # send deadline; reconciliation waits for it
-    sent_at = models.DateTimeField(null=True)
-    finished_at = models.DateTimeField(null=True)
-    status = models.PositiveSmallIntegerField(null=True)
-    message = models.TextField(blank=True)  # describes the provider's response
-    cause = models.JSONField(null=True)  # null if it was accepted; see causes.py
-    reconciliation_message = models.TextField(blank=True, default="", db_default="", db_column="verdict")
-    retryable = models.BooleanField(default=False)
-    needs_operator = models.BooleanField(default=False)
-    retry_at = models.DateTimeField(null=True)
-    evidence = models.JSONField(default=dict)
-
-    class Meta:
-        ordering = ["position", "kind", "part", "number"]
-        constraints = [
-            models.UniqueConstraint(fields=["step", "kind", "part", "number"], name="one_attempt_per_number"),
-            models.UniqueConstraint(
-                fields=["rollback"],
-                condition=Q(state__in=["in_flight", "ambiguous"]),
-                name="one_open_attempt",
-            ),
-            models.UniqueConstraint(
-                fields=["step", "kind", "part"],
-                condition=Q(state__in=["succeeded", "reconciled_applied"]),
-                name="one_applied_attempt_per_step_part",
-            ),
-        ]
-
-    @property
-    def is_partial(self) -> bool:
-        """Whether the call changed something before it failed."""
-        return bool(self.evidence.get("partial"))
-
-
-class AttemptEvidence(OrganisationRow):
-    """A result that arrived too late to close its attempt. Append-only, so it needs no fencing token."""
-
-    attempt = TenantForeignKey(Attempt, related_name="late_evidence")
-    at = models.DateTimeField(auto_now_add=True)
-    outcome = models.CharField(max_length=16)
-    message = models.TextField(blank=True)
-    details = models.JSONField(default=dict)
-
-
-class LogLine(FrequentRow):
-    """A numbered line of the run's log of requests, responses and observations, without secrets."""
-
-    rollback = TenantForeignKey(Rollback, related_name="log_lines", db_index=False)
-    number = models.PositiveIntegerField()
-    position = models.PositiveSmallIntegerField()
-    at = models.DateTimeField()
-    direction = models.CharField(max_length=4, blank=True)  # → request, ← response, or empty
-    text = models.TextField()
-
-    class Meta:
-        ordering = ["number"]
-        constraints = [models.UniqueConstraint(fields=["rollback", "number"], name="one_log_line_per_number")]

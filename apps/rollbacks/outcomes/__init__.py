@@ -25,7 +25,13 @@ from apps.rollbacks.outcomes.effectiveness import (
 )
 from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects, prefetch_effects
 from apps.rollbacks.outcomes.release_cause import BUILD_WINDOW, may_have_built
-from apps.rollbacks.outcomes.results import RunResult, get_run_result, has_later_release, list_unassessed_ids
+from apps.rollbacks.outcomes.results import (
+    RunResult,
+    get_run_result,
+    has_later_release,
+    list_unassessed_ids,
+    prefetch_conditions,
+)
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.outcomes.still_running import list_still_running
 from apps.rollbacks.outcomes.worse import find_worse_outcome

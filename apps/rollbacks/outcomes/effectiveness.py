@@ -6,8 +6,7 @@ a run or edit its playbook, and would then need no approval to redeploy.
 
 from __future__ import annotations
 
-from dataclasses import asdict
-from datetime import timedelta
+from dataclasses import asdict, replace
 
 from django.db import transaction
 from django.db.models import Exists, F, OuterRef, Q, QuerySet, TextField
@@ -32,14 +31,14 @@ from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.assessment import Assessment
 from apps.rollbacks.outcomes.path_comparison import get_window
-from apps.rollbacks.outcomes.target_recovery import awaits_recovery, follow_target
+from apps.rollbacks.outcomes.restored_verdicts import MAX_RUN_AGE, clear_recovered_target, get_runs_with_failed_target
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, get_events_about
+from apps.timeline.clock_state import adjust_time
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 
-MAX_RUN_AGE = timedelta(days=1)
 RESULT_KINDS = [kind.name for kind in events.OUTCOME_EVENTS]
 HELPED_BY_KIND = {
     events.HELPED.name: True,
@@ -94,10 +93,12 @@ def expect_outcome(run: Rollback) -> bool:
     return bool(get_unassessed_runs().filter(pk=run.pk, stored_outcome__isnull=True).update(is_being_assessed=True))
 
 
-@periodic_task("assess rollbacks", interval_seconds=10, due=[get_unassessed_runs])
+@periodic_task("assess rollbacks", interval_seconds=10, due=[get_unassessed_runs, get_runs_with_failed_target])
 def assess_due() -> int:
-    """Store each outcome that has become known or has changed, and return their number."""
-    return sum(process_each(get_unassessed_runs(), _assess))
+    """Store each outcome that has become known, and return their number."""
+    count = sum(process_each(get_unassessed_runs(), _assess))
+    process_each(get_runs_with_failed_target(), clear_recovered_target)
+    return count
 
 
 @transaction.atomic
@@ -117,9 +118,13 @@ def _assess(run: Rollback) -> bool:
         _record_verdict(run, outcome)
     if outcome.is_worse:  # on every pass, because a switch that finishes late sets its marks after the verdict
         _unblock_skipped_releases(run)
-    outcome = follow_target(run, outcome, now)
-    may_change = outcome.is_worse or (outcome.is_unknown and not assessment.is_over)
-    is_open = (may_change and not outcome.has_ended) or awaits_recovery(run, outcome, now)
+    if outcome.assessed_after_seconds is None and not outcome.is_unknown:
+        assert run.approved_at is not None
+        outcome = replace(outcome, assessed_after_seconds=(now - adjust_time(run.approved_at)).total_seconds())
+    is_switching = (
+        outcome.is_worse and run.is_target_in_place and not (run.finished_at and run.environment.desired_id is None)
+    )
+    is_open = is_switching or ((outcome.is_worse or outcome.is_unknown) and not assessment.is_over)
     if outcome != stored or not is_open:
         Rollback.objects.filter(pk=run.pk).update(stored_outcome=asdict(outcome), is_being_assessed=is_open)
     return outcome != stored

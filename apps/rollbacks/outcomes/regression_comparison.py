@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime
 from statistics import median_high
 
 from django.db.models import Q
 
-from apps.deployments.models import Environment, VerificationState
+from apps.deployments.models import VerificationState
 from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation, VerificationSample
-from apps.health.regressions import have_symptoms_ended
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import SeriesKey, count_latest_errors
 from apps.health.statistics import Trend, find_error_trend, find_latency_trend
@@ -43,13 +41,6 @@ def judge_regressions(
         verdict, ending = OutcomeVerdict.UNKNOWN, ", but could not tell whether it was larger or smaller"
     reason = f"Verification found the same regression on {version}{ending}."
     return replace(outcome, verdict=verdict, reason=reason, has_regression=True)
-
-
-def has_regression_ended(environment: Environment, now: datetime) -> bool:
-    """Return whether the live release has since passed verification, or been measured without its regression."""
-    observations = ReleaseObservation.objects.filter(IS_CONCLUSIVE, live_period__deployment=environment.live_id)
-    latest = observations.order_by("finished_at").last()
-    return latest is not None and (not latest.found_regression or bool(have_symptoms_ended(latest, environment, now)))
 
 
 def _load_measurements(observation: ReleaseObservation) -> dict[SeriesKey, list[VerificationSample]]:

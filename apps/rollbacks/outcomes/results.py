@@ -1,23 +1,21 @@
-"""What a rollback did for its environment, from its stored outcome."""
+"""What a rollback did for its environment, from its stored outcome and the conditions since."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import timedelta
 from enum import Enum, auto
 from uuid import UUID
 
 from django.db.models import QuerySet
-from django.utils import timezone
 
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
+from apps.health.conditions import list_conditions
 from apps.health.metrics import METRIC_ROLES
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effectiveness import get_unassessed_runs
-
-MAX_ASSESSMENT_TIME = timedelta(minutes=30)
+from apps.timeline.clock_state import adjust_time
 
 
 class RunResult(Enum):
@@ -36,23 +34,21 @@ def get_run_result(run: Rollback, *, is_unassessed: bool) -> RunResult:
         return RunResult.NONE
     if outcome is None:
         return RunResult.MEASURING if is_unassessed else RunResult.NONE
-    if outcome.has_ended:
-        return RunResult.NONE
-    if outcome.is_worse:
+    if run.is_still_worse:
         return RunResult.WORSE
     if outcome.has_left_failure or run.purpose.restores_known_fault:
-        return RunResult.STILL_FAILING if _is_same_failure(run) else RunResult.NONE
+        return RunResult.STILL_FAILING if run.is_still_failing else RunResult.NONE
     return RunResult.RECOVERED if outcome.has_recovered and not has_later_release(run) else RunResult.NONE
 
 
-def _is_same_failure(run: Rollback) -> bool:
-    """Return whether the failure that the run left behind has not ended. A later one has nothing to do with it."""
-    now = timezone.now()
-    approved_at = run.approved_at or now
-    assessed_by = approved_at + MAX_ASSESSMENT_TIME
-    failures = run.environment.failures.filter(started_at__lt=assessed_by).exclude(ended_at__lt=approved_at)
-    failure = failures.order_by("started_at").first()
-    return failure.is_open if failure else now < assessed_by
+def prefetch_conditions(runs: Sequence[Rollback]) -> None:
+    """Load the conditions that the runs' results depend on, in at most one query. The runs then keep that state."""
+    failed = [run for run in runs if run.outcome and (run.outcome.has_left_failure or run.purpose.restores_known_fault)]
+    if failed:
+        since = min(adjust_time(run.proposed_at) for run in failed)
+        conditions = list_conditions({run.environment_id for run in failed}, since)
+        for run in failed:
+            run.prefetched_conditions = conditions[run.environment_id]
 
 
 def has_later_release(run: Rollback) -> bool:

@@ -131,7 +131,7 @@ def filter_started_rollbacks(environment: Environment | UUID) -> QuerySet[Rollba
 
 def _has_target_failed(run: Rollback, environment: Environment) -> bool:
     """Return whether the run switched to its target, which then failed and has not been shown to work since."""
-    if (run.outcome and run.outcome.has_target_recovered) or is_target_cleared(run):
+    if run.has_target_recovered or is_target_cleared(run):
         return False
     if run.outcome and run.outcome.is_worse:
         return True

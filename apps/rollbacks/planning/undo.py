@@ -41,7 +41,9 @@ def can_undo(run: Rollback) -> PermissionResult:
     if run.environment.archived_at:
         return deny(f"{run.environment} is archived.")
     if not run.is_still_worse:
-        return deny(f"The service has recovered or its release has changed since {run.reference}. No undo is needed.")
+        return deny(
+            f"The failure after {run.reference} ended, or the release changed. Propose a rollback or roll forward."
+        )
     incident = get_survivor(run.incident)
     if incident.resolved_at:
         return deny(f"{incident.reference} is resolved. Reopen it to undo the rollback.")
@@ -164,7 +166,7 @@ def is_target_cleared(run: Rollback) -> bool:
 def describe_worse_attempt(target: Deployment) -> str:
     """Return a warning if a rollback to `target` made things worse and nothing has cleared it since, or ""."""
     run = find_worse_attempt(target)
-    if run is None or is_target_cleared(run):
+    if run is None or is_target_cleared(run) or run.has_target_recovered:
         return ""
     if "schema_risk" in load_plan(run) and assess_target(target, run.previous).is_satisfied:  # repaired since
         return ""
@@ -175,7 +177,7 @@ def describe_worse_attempt(target: Deployment) -> str:
 def describe_repeated_mistake(environment: Environment, target: Deployment) -> str:
     """Return why an unattended rollback to `target` could repeat one that made things worse, or ""."""
     run = find_worse_run(environment) or find_worse_attempt(target)
-    if run is None:
+    if run is None or run.has_target_recovered:
         return ""
     return (
         f"Switching to {run.target.version} made things worse in {run.reference}, so a person must propose the "

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import RunPurpose
-from apps.health.run_outcome import match_ended
 from apps.incidents.duplicates import get_survivor
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import permissions
@@ -67,16 +66,18 @@ def is_duplicate_undo(existing: Rollback, person: Person) -> bool:
     return existing.approved_at is not None or existing.requester_id == person.pk
 
 
-def get_obsolete_undos() -> QuerySet[Rollback]:
-    ended = Rollback.objects.filter(match_ended(), pk=OuterRef("undoes_id"))
-    return Rollback.objects.with_purpose(RunPurpose.UNDO).filter(Exists(ended), state=RollbackState.AWAITING_APPROVAL)
+def get_proposed_undos() -> QuerySet[Rollback]:
+    return Rollback.objects.with_purpose(RunPurpose.UNDO).filter(state=RollbackState.AWAITING_APPROVAL)
 
 
-@periodic_task("withdraw obsolete undos", interval_seconds=3, due=[get_obsolete_undos])
+@periodic_task("withdraw obsolete undos", interval_seconds=3, due=[get_proposed_undos])
 def withdraw_obsolete_undos() -> int:
     """Cancel the proposed undos that can no longer be approved, and return their number."""
-    return sum(process_each(get_obsolete_undos(), _withdraw))
+    return sum(process_each(get_proposed_undos(), _withdraw))
 
 
 def _withdraw(undo: Rollback) -> bool:
-    return withdraw_proposal(undo, reason="The undo is no longer needed: the service recovered or its release changed.")
+    run = Rollback.objects.get(pk=undo.undoes_id)
+    if run.is_still_worse:
+        return False
+    return withdraw_proposal(undo, reason=f"The failure after {run.reference} ended, or the release changed.")

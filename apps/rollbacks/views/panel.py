@@ -22,23 +22,21 @@ from apps.approvals.models import ApprovalState
 from apps.approvals.requests import Ballot
 from apps.approvals.views import read_submitted_vote
 from apps.health.samples import Readings, add_baseline, exceeds_threshold, get_readings
-from apps.health.status import get_recovery_health
 from apps.incidents.causes import get_failure_start_before, get_go_live
 from apps.incidents.duplicates import get_survivor
-from apps.incidents.impact import get_recovery, list_unconfirmed_environments
+from apps.incidents.impact import get_recovery
 from apps.incidents.page import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
 from apps.people.sign_in import get_next_url
 from apps.playbooks.definition import Operation
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
 from apps.rollbacks.advice.reproposal import build_reproposal
-from apps.rollbacks.diagnosis import load_reports
+from apps.rollbacks.diagnosis import Rule, StateReport, describe_action, diagnose, load_reports
 from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, RollbackGroup
-from apps.rollbacks.outcomes.recovery_wait import find_recovery_wait
-from apps.rollbacks.outcomes.results import RunResult, get_run_result, has_later_release
+from apps.rollbacks.outcomes.results import list_unassessed_ids
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
 from apps.rollbacks.outcomes.worse import find_worse_outcome
 from apps.rollbacks.permissions import may_propose
@@ -47,7 +45,7 @@ from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.proposals.undo import is_duplicate_undo
-from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
+from apps.rollbacks.states import FINAL_STATES, RollbackState, StepApprovalState
 from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.approval_panel import RunApproval
 from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_card, load_run
@@ -182,6 +180,7 @@ def _add_viewer_context(
         "can_propose": partial(may_propose, request.person, rollback),  # lazy, because a denial costs a query
         **options.build_context(rollback),
         **_build_worse_context(rollback, request.person),
+        "report": _load_report(rollback, options),
         "step_controls": _build_step_controls(request, run, status, options),
     }
     if run.awaits_manual_step:
@@ -211,7 +210,7 @@ def _add_viewer_context(
         }
         context["decision"] = RunApproval(run, request.person, context).build_panel()
     elif rollback.state == RollbackState.SUCCEEDED:
-        context |= _build_success_context(rollback, request.person, status)
+        context |= _build_result_context(rollback, request.person, context)
     return context
 
 
@@ -266,44 +265,29 @@ def _will_miss_rto(rollback: Rollback, finish_at: datetime | None) -> bool:
     return expires_during_run and get_recovery(incident).recovered_at is None
 
 
-def _build_success_context(rollback: Rollback, person: Person, status: dict[str, Any]) -> dict[str, object]:
-    """Return whether a successful run has restored the service, and the viewer's next tasks in the open incident."""
-    if rollback.incident.resolved_at or rollback.is_unattended_drill:
-        return {}
-    has_failed_checks = any(stage["state"] == StageState.FAILED for stage in status["stages"])
-    health = get_recovery_health(rollback.environment)
-    is_measured_healthy = health.is_healthy and health.synthetic_error_percent is not None
-    is_healthy = is_measured_healthy and not has_failed_checks and not rollback.purpose.restores_known_fault
-    may_have_recovered = not health.exceeds_threshold and not health.is_awaiting_check
-    is_unconfirmed = is_healthy and (
-        health.is_recovery_unconfirmed or rollback.environment in list_unconfirmed_environments(rollback.incident)
-    )
-    is_healthy = is_healthy and not is_unconfirmed
-    is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
-    is_switch = status["effects"].release is not None
-    can_open_incident = bool(status["incident_url"])
-    is_superseded = has_later_release(rollback)  # present health is then that of another release
-    result = get_run_result(rollback, is_unassessed=False)
-    has_known_problem = has_failed_checks or rollback.purpose.restores_known_fault  # waiting would not change it
-    is_pending = (is_unconfirmed or health.is_awaiting_check) and not has_known_problem and not is_superseded
+def _build_result_context(rollback: Rollback, person: Person, status: dict[str, Any]) -> dict[str, object]:
+    """Return what a successful run did, and what the viewer may do in its incident."""
+    incident = rollback.incident
+    is_incident_open = bool(status["incident_url"]) and not incident.resolved_at and not rollback.is_unattended_drill
+    step = status["report"].next_step if status["report"] else None
     return {
-        "recovery_wait": find_recovery_wait(rollback, health, timezone.now()) if is_pending else None,
-        "needs_verification": not is_healthy and not is_superseded,
-        "is_superseded": is_superseded,
-        "has_failed_again": result is RunResult.RECOVERED and health.is_failing,
-        "is_recovery_unconfirmed": is_unconfirmed,
-        "is_awaiting_check": health.is_awaiting_check,
-        "health_problem": health.text if health.has_other_problem else "",
-        "is_healthy_on_target": is_healthy and is_switch and is_target_live,
-        "is_healthy_after_change": is_healthy and not is_switch and not is_superseded,
-        "hotfix": _find_hotfix(rollback, person) if can_open_incident and status["pin"] else None,
-        "can_post_update": can_open_incident and may(person, COMMUNICATE, rollback.incident),
-        "can_resolve": can_open_incident
-        and may_have_recovered
-        and not is_superseded
-        and not rollback.purpose.restores_known_fault
-        and may_resolve(person, rollback.incident),
+        "is_recovered": step is not None and step.rule is Rule.RECOVERED,
+        "action_taken": describe_action(rollback),
+        "is_measuring": bool(list_unassessed_ids([rollback])),
+        "is_incident_open": is_incident_open,
+        "hotfix": _find_hotfix(rollback, person) if is_incident_open and status["pin"] else None,
+        "can_post_update": is_incident_open and may(person, COMMUNICATE, incident),
+        "can_resolve": is_incident_open and not rollback.purpose.restores_known_fault and may_resolve(person, incident),
     }
+
+
+def _load_report(rollback: Rollback, options: PanelOptions) -> StateReport | None:
+    """Return the present state for the page of a run that has a result. The incident's page has its own."""
+    has_result = rollback.state == RollbackState.SUCCEEDED or rollback.is_still_worse
+    if options.is_embedded or not has_result or rollback.is_unattended_drill:
+        return None
+    incident = get_survivor(rollback.incident)
+    return None if incident.resolved_at else diagnose(rollback.environment, incident).report
 
 
 def _find_hotfix(rollback: Rollback, person: Person) -> Remedy | None:

@@ -32,6 +32,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes import effectiveness
 from apps.rollbacks.outcomes.changes import get_changes
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start, list_loss_statuses
+from apps.rollbacks.outcomes.results import prefetch_conditions
 from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.effect_types import EffectOutcome
@@ -76,6 +77,7 @@ MIN_CHART_POINTS = 5
 
 
 def load_run(rollback: Rollback) -> LoadedRun:
+    prefetch_conditions([rollback])
     return LoadedRun(rollback, list(rollback.steps.prefetch_related("attempts")))
 
 

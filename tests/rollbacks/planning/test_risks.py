@@ -38,5 +38,5 @@ def test_risk_must_be_accepted_and_is_not_data_loss(scenario: Scenario, monkeypa
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(risks=[])
 
     assert scenario.approve(rollback).approved_at
-    assert "Accepted risks" in client.get(rollback.get_absolute_url()).text
+    assert "When the plan was made" in client.get(rollback.get_absolute_url()).text
     assert not alias_lost_data(Rollback.objects.all()).filter(lost_data=True).exists()

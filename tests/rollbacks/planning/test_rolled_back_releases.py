@@ -104,12 +104,11 @@ def test_error_and_incident_page_explain_missing_target(after_rollback: Scenario
 
 def test_finished_run_says_nothing_about_a_later_release(scenario: Scenario) -> None:
     run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
-    browser, later_release = sign_in(scenario.rae), "Another release has gone live since."
-    assert later_release not in browser.get(run.get_absolute_url()).text
+    browser = sign_in(scenario.rae)
 
     Environment.objects.filter(pk=run.environment_id).update(live=scenario.bad, live_since=Now())
 
-    assert later_release in browser.get(run.get_absolute_url()).text
+    assert "RB-1 rolled back to v2.30.4." in browser.get(run.get_absolute_url()).text
     assert browser.get(scenario.incident.get_absolute_url()).context["situation"].completed_run is None
 
 

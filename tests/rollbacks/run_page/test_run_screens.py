@@ -147,7 +147,7 @@ def test_running_and_finished_run_fit_the_first_screen(scenario: Scenario, page:
     scenario.run(rollback)
     page.reload()
     result = page.locator("[data-result]")
-    expect(result).to_contain_text("No current error rate data")
+    expect(result).to_contain_text("RB-1 rolled back to")
     assert_first_screen(page, result)
     page.set_viewport_size(PHONE_SCREEN)
     assert_first_screen(page, result, page.get_by_role("link", name="Post update"))

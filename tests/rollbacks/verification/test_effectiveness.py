@@ -9,7 +9,8 @@ from apps.core.clock import database_now, frozen_at
 from apps.deployments import events as deployment_events
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.deployments.services import lifecycle
-from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.conditions.store import end_condition, open_condition
+from apps.health.models import HOST_SOURCE, ConditionEnding, ConditionKind, ReleaseObservation, VerificationSample
 from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
@@ -322,10 +323,13 @@ def test_regression_in_both_releases_is_compared_by_size(run, latency_ms, kind):
     fail_replaced_release(run, source=PUBLIC_URL_SOURCE, path="/", kind="latency", baseline_latency_ms=40)
     VerificationSample.objects.filter(measured_at__gt=run.approved_at).update(latency_ms=latency_ms)
     store_rounds(run, 10, 400, HEALTHY, latency_ms=latency_ms)
+    failed_at = run.approved_at + timedelta(minutes=6)
+    condition = open_condition(run.environment, ConditionKind.VERIFICATION, "", failed_at)
+    condition.save()
     assert assess_at(run, 400).is_still_worse is (latency_ms == 6000)
     assert effectiveness.find_effectiveness_event(run).kind == kind
 
-    store_rounds(run, 400, 500, HEALTHY, latency_ms=40)
+    end_condition(condition, failed_at + timedelta(minutes=2), ConditionEnding.RECOVERED)
     assert not assess_at(run, 500).is_still_worse
 
 

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from datetime import timedelta
 from typing import Any
 
 import pytest
-from django.urls import reverse
-from django.utils import timezone
 
 from apps.deployments.models import Deployment
 from apps.health.models import ProbeRound
-from apps.health.status import get_recovery_health
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes.recovery_wait import find_recovery_wait
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
@@ -79,58 +74,9 @@ def test_no_error_limit_step_without_probe(scenario: Any) -> None:
     assert not run.stages.exists()
 
 
-def test_result_waits_for_the_first_check_of_the_target(probed_scenario: Any) -> None:
+def test_result_states_what_was_done_and_claims_no_health(probed_scenario: Any) -> None:
     run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose()))
-    run = Rollback.objects.get(pk=run.pk)
-    client = sign_in(run.requester)
-    for seconds, text in ((-1, "Waiting for the first synthetic check"), (0, "cannot confirm a recovery")):
-        ProbeRound.objects.update(failures=0, paths={}, at=run.environment.live_since + timedelta(seconds=seconds))
-        assert text in client.get(run.get_absolute_url()).text
-
-    client.post(reverse("incidents:update_impact", args=[run.incident_id, run.environment_id]), {"impact": "recovered"})
-    assert "is healthy on" in client.get(run.get_absolute_url()).text
-
-
-def test_result_and_overview_confirm_a_recovery_together(probed_scenario: Any) -> None:
-    run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose()))
-    environment = Rollback.objects.get(pk=run.pk).environment
-    client = sign_in(run.requester)
-    live_since = environment.live_since
-    ProbeRound.objects.update(at=live_since - timedelta(seconds=1))
-    latest = environment.probe_rounds.create(
-        organisation=run.organisation, at=live_since, live_since=live_since, requests=1, failures=0
-    )
-    client.post(reverse("incidents:update_impact", args=[run.incident_id, run.environment_id]), {"impact": "recovered"})
-    assert "Confirming the recovery" in client.get("/").text
-    assert "data-recovery-wait" in client.get(run.get_absolute_url()).text
-
-    ProbeRound.objects.filter(pk=latest.pk).update(requests=100)
-    assert "Confirming the recovery" not in client.get("/").text
-    assert "is healthy on" in client.get(run.get_absolute_url()).text
-
-    environment.has_workers = True
-    environment.save(update_fields=["has_workers"])
-    assert environment.jobs_caveat in client.get(run.get_absolute_url()).text
-
-
-def test_result_shows_the_time_left_only_while_waiting_can_confirm_a_recovery(probed_scenario: Any) -> None:
-    run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose()))
-    environment = Rollback.objects.get(pk=run.pk).environment
-    client = sign_in(run.requester)
-    now = timezone.now()
-    ProbeRound.objects.update(at=environment.live_since - timedelta(seconds=1))
-    latest = environment.probe_rounds.create(
-        organisation=run.organisation, at=now, live_since=environment.live_since, requests=1, failures=0
-    )
-    for url in (run.get_absolute_url(), run.incident.get_absolute_url()):
-        html = client.get(url).text
-        assert "outcome-pending" in html
-        assert re.search(r"About \d+s left", html)
-    wait = find_recovery_wait(Rollback.objects.get(pk=run.pk), get_recovery_health(environment), now)
-    assert wait.seconds_left == 2 * environment.monitoring.interval_seconds
-
-    ProbeRound.objects.filter(pk=latest.pk).update(requests=20, failures=20)
-    assert "outcome-unknown" in client.get(run.get_absolute_url()).text
-
-    ProbeRound.objects.update(failures=0, at=now - timedelta(hours=1))
-    assert "outcome-unknown" in client.get(run.get_absolute_url()).text
+    result = sign_in(run.requester).get(run.get_absolute_url()).text.partition("data-result>")
+    assert "RB-1 rolled back to v2.30.4" in result[2]
+    assert "The outcome is being measured." in result[2]
+    assert "outcome-done" not in result[0]

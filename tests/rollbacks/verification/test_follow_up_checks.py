@@ -152,7 +152,7 @@ def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any
     browser = sign_in(scenario.rae)
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Follow-up checks failed: The first half hour." in page
-    assert "Propose another rollback" in page
+    assert f"/rollbacks/new/?incident={scenario.incident.pk}" in page
     assert "View checks" in browser.get(scenario.incident.get_absolute_url()).content.decode()
     lifecycle.resolve(scenario.incident, by=scenario.rae)  # resolving acknowledges the failure
     assert "View checks" not in browser.get(scenario.incident.get_absolute_url()).content.decode()

@@ -112,7 +112,8 @@ def test_every_channel_names_the_risk_and_offers_the_undo(scenario):
     assert email.subject == "portal production: rollback RB-1 made things worse"
     for text in (
         "Undo rollback: ",
-        "Accepted risk: ",
+        "When the plan was made: ",
+        "Errors: 50% → 100%.",
         "/cart failed before the rollback",
         "Not undone: Turn off the flags",
     ):
@@ -137,9 +138,8 @@ def test_undo_shows_no_baseline(scenario, run, monkeypatch):
     assert [chart.readings.baseline_error_percent for chart in charts] == [0, None]
 
 
-@pytest.mark.parametrize("kind", ["destructive", "additive"])
-def test_email_about_a_recovery_repeats_an_accepted_schema_risk(scenario, kind):
-    migration = {"id": "0018_parts", "kind": kind, "reversible": True}
+def test_plans_findings_are_only_history_after_a_recovery(scenario):
+    migration = {"id": "0018_parts", "kind": "destructive", "reversible": True}
     Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[migration])
     scenario.incident = Incident.objects.get(pk=scenario.incident.pk)
     run = scenario.run(scenario.approve(scenario.propose()))
@@ -147,8 +147,11 @@ def test_email_about_a_recovery_repeats_an_accepted_schema_risk(scenario, kind):
     store_rounds(run, 20, 300, HEALTHY)
     assert assess_at(run, 300).outcome.verdict == "better"
     [email] = list_outcome_emails(scenario.rae)
-    assert ("Accepted risk, which the checks do not rule out" in email.text) is (kind == "destructive")
-    assert ("data-schema-risk" in sign_in(scenario.rae).get(run.get_absolute_url()).text) is (kind == "destructive")
+    assert "Errors: 50% → 0%." in email.text
+    assert "0018_parts" not in email.text
+    present, _, history = sign_in(scenario.rae).get(run.get_absolute_url()).text.partition("When the plan was made")
+    assert ("0018_parts" in present, "0018_parts" in history) == (False, True)
+    assert reverse("incidents:resolve", args=[run.incident_id]) in present
 
 
 @pytest.mark.parametrize(("outage_seconds", "verdict"), [(50, "unknown"), (-600, "same")])
@@ -346,10 +349,11 @@ def test_later_change_ends_the_offer(scenario, run, is_repaired):
 
     run = assess_at(run, 500)
 
-    assert (run.is_still_worse, run.is_being_assessed, run.outcome.is_repaired) == (False, False, is_repaired)
+    assert (run.is_still_worse, run.made_worse, run.has_target_recovered) == (False, True, is_repaired)
     assert get_display_state(run) == "succeeded"
-    marker = 'data-outcome="recovered"' if is_repaired else 'data-outcome="ended"'
-    assert marker in sign_in(scenario.rae).get(run.get_absolute_url()).text
+    page = sign_in(scenario.rae).get(run.get_absolute_url()).text
+    assert 'data-effect="rollback.outcome_worsened"' in page
+    assert f"/rollbacks/{run.pk}/undo/" not in page
     with pytest.raises(StaleRequestError):
         scenario.approve(undo)
     assert withdraw_obsolete_undos() == 1
@@ -469,7 +473,7 @@ def test_resolved_incident_keeps_its_next_step_and_archiving_claims_no_recovery(
     Environment.objects.update(archived_at=timezone.now())
 
     assert "is archived" in can_undo(assess_at(run, 500)).reason
-    assert "was later replaced" not in browser.get(run.get_absolute_url()).text
+    assert not Rollback.objects.get(pk=run.pk).has_target_recovered
 
 
 def test_each_role_is_offered_the_undo_only_if_it_may_propose_it(scenario, run):

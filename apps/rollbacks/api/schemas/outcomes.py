@@ -263,6 +263,6 @@ class RollbackOutcome(ResponseSchema):
             verdict=outcome.verdict,
             reason=outcome.reason,
             paths=paths,
-            target_recovered=outcome.has_target_recovered,
+            target_recovered=rollback.has_target_recovered,
             undo=undo,
         )
