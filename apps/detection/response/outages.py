@@ -16,9 +16,9 @@ from apps.health.conditions.rounds import MAX_CERTIFICATE_GAP, MAX_LOOKBACK
 from apps.health.models import Condition, ConditionKind, Failure, ProbeRound
 from apps.health.outages import is_sustained, is_total_outage, list_streak_times, was_passing
 from apps.health.periods import MAX_ROLLOUT_DURATION
+from apps.health.round_queries import find_latest_round
 from apps.health.samples import (
     MIN_RECOVERY_TIME,
-    find_latest_round,
     is_stale,
 )
 from apps.health.samples.error_rate import find_streak_start

@@ -28,7 +28,6 @@ from apps.health.samples.rounds import (
     build_maintenance_round,
     build_round,
     filter_measured,
-    find_latest_round,
     get_baseline,
     get_current_totals,
     get_totals_before,

@@ -185,10 +185,6 @@ def _filter_before(environment: Environment, release: Deployment, live_at: datet
     return filter_measured(periods[0].start, periods[-1].end).filter(in_periods, environment=environment)
 
 
-def find_latest_round(environment: Environment) -> ProbeRound | None:
-    return environment.probe_rounds.order_by("at").last()
-
-
 def list_failure_times(environment: Environment, since: datetime, until: datetime) -> list[datetime]:
     """Return when rounds had a failure, latest first."""
     failed_rounds = environment.probe_rounds.filter(failures__gt=0, at__gt=since, at__lte=until)

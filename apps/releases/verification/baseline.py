@@ -20,9 +20,9 @@ from apps.health.edge_outages import drop_outage_readings
 from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.page_changes import drop_other_pages, load_known_variants
 from apps.health.periods import get_serving_interval
+from apps.health.round_queries import list_measured_rounds
 from apps.health.samples import (
     count_errors,
-    filter_measured,
     find_last_change,
     group_by_series,
     to_samples,
@@ -228,8 +228,8 @@ class _SampleLoader:
 def _load_round_samples(period: LivePeriod, until: datetime) -> list[VerificationSample]:
     """Return the period's last synthetic checks before `until`, except those that another version answered."""
     serving = get_serving_interval(period, until)  # one that never started leaves its successor an outage
-    measured = filter_measured(max(serving.start if serving else period.started_at, until - PROBE_HISTORY), until)
-    probe_rounds = list(measured.filter(environment=period.environment_id).order_by("at"))
+    since = max(serving.start if serving else period.started_at, until - PROBE_HISTORY)
+    probe_rounds = list_measured_rounds(period.environment, since, until)
     versions = {probe_round.version for probe_round in probe_rounds}
     own_versions = {version for version in versions if not version or is_reported_version(period.deployment, version)}
     return to_samples(probe_round for probe_round in probe_rounds if probe_round.version in own_versions)

@@ -21,7 +21,8 @@ from apps.deployments.services import lock_environment
 from apps.health.confirmation import Confirmation, confirm_metric
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.health.path_types import UNAVAILABLE_STATUSES
-from apps.health.samples import filter_measured, group_by_series, to_samples
+from apps.health.round_queries import list_measured_rounds
+from apps.health.samples import group_by_series, to_samples
 from apps.health.statistics import compute_known_median, get_latency_limit
 from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
 from apps.releases import dependencies
@@ -92,8 +93,8 @@ def _find_contradiction(observation: ReleaseObservation, since: datetime, now: d
     environment = observation.live_period.environment
     if find_blocker(environment, now) or _is_left_to_responders(observation, now):
         return ""
-    rounds = filter_measured(max(since, now - PROBE_HISTORY), now).filter(environment=environment)
-    series = group_by_series(to_samples(rounds.order_by("-at")))
+    rounds = list_measured_rounds(environment, max(since, now - PROBE_HISTORY), now)
+    series = group_by_series(to_samples(reversed(rounds)))
     if observation.state == VerificationState.VERIFIED:
         is_failing = any(_is_sustained(list(takewhile(_is_application_error, samples))) for samples in series.values())
         if is_failing and not dependencies.list_failures(environment, since, now):

@@ -24,7 +24,8 @@ from apps.health.probes import (
     read_pages,
     total_by_path,
 )
-from apps.health.samples import filter_measured, to_samples
+from apps.health.round_queries import list_measured_rounds
+from apps.health.samples import to_samples
 from apps.health.window import MINUTE, Window
 from apps.providers.runners import ProbeRoute
 from apps.releases.identity.resolving import is_reported_version
@@ -117,7 +118,7 @@ def add_probe_rates(environment: Environment, samples: Sequence[VerificationSamp
         is_baseline=False,
         measured_at__gte=since,
     )
-    probes = [*observed, *to_samples(filter_measured(since).filter(environment=environment))]
+    probes = [*observed, *to_samples(list_measured_rounds(environment, since))]
     # Each round also requests the version endpoint, which has no samples unless it is a monitored path.
     requests_per_probe = len(list_requested_paths(environment)) / len(list_round_paths(environment))
     for reading in readings:

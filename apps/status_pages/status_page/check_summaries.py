@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, time, timedelta
+from datetime import date, timedelta
 
-from django.db.models import Count, OuterRef, Q, Subquery, Sum
-from django.db.models.functions import TruncDate
+from django.db.models import OuterRef, Subquery
 
 from apps.accounts.models import get_organisation_time_zone
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.health.definition import list_round_paths
-from apps.health.models import ProbeRound
+from apps.health.round_queries import sum_by_day
 from apps.status_pages.models import Component, DailyCheckSummary
 from apps.status_pages.status_page.components import HISTORY_PERIOD
 from apps.timeline.clock_state import is_clock_in_doubt
-from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 
 @periodic_task("summarise synthetic checks", interval_seconds=900)
@@ -42,17 +39,6 @@ def summarise_checks() -> int:
 def _summarise_component(component: Component, since: date) -> int:
     """Upsert the component's daily totals of health probe requests and failures. Return the number of days written."""
     zone = get_organisation_time_zone(component.organisation)
-    # A bad certificate is not the release's failure, so its rounds count none. It is still downtime for visitors.
-    is_outage = Q(edge_failure__in=EDGE_OUTAGES)
-    blocked_requests = Count("pk", filter=is_outage) * len(list_round_paths(component.environment))
-    rounds = ProbeRound.objects.filter(
-        Q(requests__gt=0) | is_outage,
-        environment=component.environment_id,
-        at__gte=datetime.combine(since, time.min, zone),
-    )
-    totals = rounds.values_list(TruncDate("at", tzinfo=zone)).annotate(
-        request_count=Sum("requests") + blocked_requests, failure_count=Sum("failures") + blocked_requests
-    )
     summaries = [
         DailyCheckSummary(
             organisation_id=component.organisation_id,
@@ -62,7 +48,7 @@ def _summarise_component(component: Component, since: date) -> int:
             failures=failures,
             error_threshold_percent=component.environment.error_threshold_percent,
         )
-        for day, requests, failures in totals
+        for day, requests, failures in sum_by_day(component.environment, since, zone)
     ]
     DailyCheckSummary.objects.bulk_create(
         sorted(summaries, key=lambda summary: summary.date),  # one lock order for concurrent workers

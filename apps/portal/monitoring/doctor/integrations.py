@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from apps.accounts.models import Organisation, ScimUser
 from apps.deployments.models import Environment
 from apps.detection.models import Alert
+from apps.health.round_queries import find_latest_round
 from apps.providers.connections.findings import parse_findings
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import describe_unsupported_version
@@ -42,7 +43,7 @@ def check_monitored_paths(organisation: Organisation) -> Iterator[str]:
     """Report the sites whose last synthetic check counted no response. The round's detail includes the remedy."""
     environments = Environment.objects.active().filter(organisation=organisation).exclude(public_url="")
     for environment in environments.select_related("service"):
-        latest = environment.probe_rounds.order_by("-at").first()
+        latest = find_latest_round(environment)
         if latest and not latest.requests:
             yield f"The last synthetic check of {environment} measured nothing. {latest.detail}"
 

@@ -1,0 +1,61 @@
+"""What other apps may ask of the rounds of synthetic checks. For what is wrong now, they read conditions instead."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, time, tzinfo
+from typing import NamedTuple
+
+from django.db.models import Count, Q, Sum
+from django.db.models.functions import TruncDate
+
+from apps.deployments.models import Environment
+from apps.health.definition import list_round_paths
+from apps.health.models import ProbeRound
+from apps.health.samples import filter_measured
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
+
+
+class DailyTotal(NamedTuple):
+    day: date
+    requests: int
+    failures: int
+
+
+def find_latest_round(environment: Environment, until: datetime | None = None) -> ProbeRound | None:
+    rounds = environment.probe_rounds.order_by("at")
+    return (rounds.filter(at__lte=until) if until else rounds).last()
+
+
+def list_measured_rounds(environment: Environment, since: datetime, until: datetime | None = None) -> list[ProbeRound]:
+    """Return the rounds that measured something, oldest first."""
+    return list(filter_measured(since, until).filter(environment=environment).order_by("at"))
+
+
+def was_checked(environment: Environment, since: datetime | None = None) -> bool:
+    """Return whether a round has run, even if it measured nothing."""
+    return (environment.probe_rounds.filter(at__gte=since) if since else environment.probe_rounds).exists()
+
+
+def has_passed_since(environment: Environment, since: datetime) -> bool:
+    """Return whether any round measured something and had no failure."""
+    return filter_measured(since).filter(environment=environment, failures=0).exists()
+
+
+def has_only_passed_since(environment: Environment, since: datetime) -> bool:
+    """Return whether there were rounds, and each reached the site and had no failure."""
+    rounds = environment.probe_rounds.filter(at__gt=since)
+    return rounds.exists() and not rounds.exclude(requests__gt=0, failures=0, edge_failure="").exists()
+
+
+def sum_by_day(environment: Environment, since: date, zone: tzinfo) -> list[DailyTotal]:
+    """Return each day's requests and failures as visitors experienced them. One query."""
+    # A bad certificate is not the release's failure, so its rounds count none. It is still downtime for visitors.
+    is_outage = Q(edge_failure__in=EDGE_OUTAGES)
+    blocked_requests = Count("pk", filter=is_outage) * len(list_round_paths(environment))
+    rounds = environment.probe_rounds.filter(
+        Q(requests__gt=0) | is_outage, at__gte=datetime.combine(since, time.min, zone)
+    )
+    totals = rounds.values_list(TruncDate("at", tzinfo=zone)).annotate(
+        request_count=Sum("requests") + blocked_requests, failure_count=Sum("failures") + blocked_requests
+    )
+    return [DailyTotal(*row) for row in totals]
