@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from apps.communications.certificate_expiry import is_still_expiring
 from apps.communications.releases.blocked_deployments import is_still_blocked
-from apps.communications.releases.failures import is_report_current, is_still_signed_out
+from apps.communications.releases.failures import is_still_signed_out
 from apps.communications.runs.stopped_runs import is_current_round
 from apps.communications.token_expiry import is_unrevoked
 from apps.core.leases import Backoff
@@ -73,13 +73,6 @@ def is_outdated(notification: Notification) -> bool:
     ).exclude(state="given_up")
     kind = notification.kind
     if notification.page_level and not is_obsolete(notification):  # once it is, only a request in it can matter
-        # An outage's page stays open for a while after its cause has ended, in case of a relapse.
-        if (
-            kind == NotificationKind.FAILURE_REPORT
-            and not notification.incident_id
-            and not is_report_current(notification)
-        ):
-            return True
         return later_emails.filter(page=notification.page_id).exists()
     if approval_request := notification.approval_request:
         return (
@@ -88,7 +81,8 @@ def is_outdated(notification: Notification) -> bool:
             or later_emails.filter(approval_request=approval_request).exists()
         )
     if kind == NotificationKind.FAILURE_REPORT:
-        return not is_report_current(notification)
+        key = notification.deduplication_key.removesuffix(f":{notification.person_id}")
+        return not Failure.objects.filter(ended_at=None, report_keys__contains=[key]).exists()
     return kind in CONDITIONS and not CONDITIONS[kind](list_key_parts(notification))
 
 

@@ -38,6 +38,7 @@ from apps.paging import external_pagers, pagerduty_incidents
 from apps.paging.failure_notices import reduce_to_page
 from apps.paging.page_links import get_acknowledgement_url, get_outgoing_text
 from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.paging.state_text import refresh_state_text
 from apps.providers import registry
 from apps.providers.connections import load_config
 from apps.status_pages.models import Update
@@ -73,6 +74,7 @@ def get_send_method(notification: Notification) -> SendMethod:
     if email_retries.is_outdated(notification):
         earlier_error = notification.last_error if notification.person_id else ""  # a batch's error names subscribers
         return skip(f"Not sent: no longer current. {earlier_error}".strip())
+    refresh_state_text(notification)
     connection = notification.connection
     if connection is None:
         return get_builtin_method(

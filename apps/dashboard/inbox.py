@@ -34,7 +34,6 @@ from apps.incidents.permissions import can_see_internal
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.models import Notification
 from apps.paging.lifecycle import may_acknowledge
-from apps.paging.messages import get_present_title
 from apps.paging.models import Page
 from apps.paging.status import list_recipients
 from apps.postmortems.review_requests import list_requested_reviews
@@ -293,7 +292,7 @@ def _list_outage_pages(overview: Overview, person: Person) -> list[OutagePage]:
     environments = [response.environment_id for response in responses if response and response.next_check_at]
     pages = Page.objects.triggered().filter(incident=None, environment__in=environments).order_by("triggered_at")
     return [
-        OutagePage(page, get_present_title(page))
+        OutagePage(page, page.display_title)
         for page in pages.select_related("environment__service")
         if may_acknowledge(person, page)
     ]

@@ -134,6 +134,8 @@ class Notification(OrganisationRow):
     deduplication_key = models.CharField(max_length=120, db_column="reason")
     channel = models.CharField(max_length=120, blank=True)
     text = models.TextField()
+    # The part of the text that describes the environment in `scope_ids`. It is rendered again for each attempt.
+    state_text = models.TextField(blank=True, db_default="")
     # The environments or services that the text is about, besides the incident. Only a viewer of all of them may read
     # it. Null if an earlier version queued it with an unknown scope.
     scope_ids = ArrayField(models.UUIDField(), null=True)

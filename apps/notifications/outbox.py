@@ -73,6 +73,7 @@ class RelatedObjects(TypedDict, total=False):
     approval_request: Model | None
     page: Model | None
     page_level: str
+    state_text: str
     scope_ids: Sequence[UUID] | None  # replaces `scopes`, for a message that quotes a stored one
 
 

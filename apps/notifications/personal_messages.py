@@ -181,5 +181,5 @@ def amend_unsent(notification: Notification, *, subject: str, text: str, urgent:
     notification.text = outbox.sanitise_body(text)
     notification.urgent |= urgent
     notification.next_attempt_at = clock_timestamp()
-    notification.save(update_fields=["subject", "text", "urgent", "next_attempt_at"])
+    notification.save(update_fields=["subject", "text", "state_text", "urgent", "next_attempt_at"])
     outbox.wake_delivery(notification)

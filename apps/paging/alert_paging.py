@@ -25,6 +25,7 @@ from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_
 from apps.paging import failure_notices, lifecycle, messages
 from apps.paging.models import Page
 from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.paging.state_text import describe_state
 from apps.providers.models import Connection
 from apps.timeline.consumers import wake
 
@@ -126,7 +127,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
     key = request.deduplication_key
     cause = lifecycle.PageCause(key, request.severity, request.title, environment, request.alert, request.headline)
     page = lifecycle.build_page(incident, cause)  # supplies the text, and is saved only if urgent
-    next_step = messages.get_next_step(page)
+    state_text = describe_state(environment.pk, request.created_at)
     is_urgent = cause.severity in URGENT_SEVERITIES
     queued_count = 0
     if is_urgent:
@@ -139,7 +140,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
     for chat in _list_connections(CHAT_ROLE, incident):
         queued_count += enqueue_in_thread(
             chat,
-            messages.format_body_with_link(page, next_step),
+            messages.format_body_with_link(page, state_text),
             deduplication_key=key,
             kind=NotificationKind.ALERT,
             scopes=[get_scope(page)],
@@ -147,6 +148,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
             incident=incident,
             page=page if is_urgent else None,
             alert=None if is_urgent else cause.alert,
+            state_text=state_text,
         )
     return queued_count
 

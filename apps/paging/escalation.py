@@ -14,6 +14,7 @@ from apps.notifications.outbox import RelatedObjects
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.paging import events, external_pagers, failure_notices, messages, recipients
 from apps.paging.models import Page, PageLevel
+from apps.paging.state_text import describe_state
 from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -27,11 +28,11 @@ MAX_REPEATS = 3
 def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
     """Hand the page to external pagers, which have their own escalation policies."""
     names = []
-    next_step = messages.get_next_step(page)
+    state_text = describe_state(page.environment_id, database_now())
     for pager in pagers:
         is_queued = external_pagers.enqueue_trigger(
             pager,
-            messages.format_body_with_link(page, next_step),
+            messages.format_body_with_link(page, state_text),
             deduplication_key=page.deduplication_key,
             kind=NotificationKind.ALERT if page.incident_id else NotificationKind.OTHER,
             scopes=[get_scope(page)],
@@ -39,6 +40,7 @@ def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
             incident=page.incident,
             page=page,
             page_level=PageLevel.PAGER,
+            state_text=state_text,
         )
         if is_queued:
             names.append(pager.name)
@@ -96,7 +98,7 @@ def _repeat(page: Page) -> None:
             page,
             by=SYSTEM,
             incident=page.incident,
-            title=messages.get_present_title(page),
+            title=page.display_title,
             limit=MAX_REPEATS,
         )
 
@@ -130,15 +132,15 @@ def send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> No
     channels = RecipientChannels(people, page.environment, page.organisation_id)
     person_ids = {person.pk for person in people}
     deduplication_key = _get_deduplication_key(page)
-    related: RelatedObjects = {"incident": page.incident, "page": page, "page_level": level}
     explanation = _explain_routing(page, level)
     if page.repeat_count:
         explanation += f" This is repeat {page.repeat_count} of {MAX_REPEATS}."
-    next_step = messages.get_next_step(page)
+    state_text = describe_state(page.environment_id, database_now())
+    related: RelatedObjects = {"incident": page.incident, "page": page, "page_level": level, "state_text": state_text}
     adopted = failure_notices.adopt_notices(page, level, people, explanation)
     notify_people(
         channels,
-        f"{messages.format_body(page, next_step)}\n{explanation}",
+        f"{messages.format_body(page, state_text)}\n{explanation}",
         deduplication_key=deduplication_key,
         scopes=[get_scope(page)],
         subject=messages.format_subject(page),
@@ -148,7 +150,7 @@ def send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> No
         skip=adopted,
         **related,
     )
-    text = f"{messages.format_body_with_link(page, next_step)}\n{explanation}"
+    text = f"{messages.format_body_with_link(page, state_text)}\n{explanation}"
     send_direct_messages(
         channels,
         lambda person: text,
@@ -177,7 +179,7 @@ def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> No
     if names and not page.is_direct:
         # At the last level, a manual page can go to responders who are not administrators.
         label = "fallback" if page.sender_id and level == PageLevel.ADMINISTRATORS else str(level.label)
-        details = {"names": join_names(names, "and"), "level": label, "title": messages.get_present_title(page)}
+        details = {"names": join_names(names, "and"), "level": label, "title": page.display_title}
         record_event(events.PAGE_ROUTED, page, details, by=SYSTEM, incident=page.incident)
 
 
@@ -193,4 +195,4 @@ def _record_warning(page: Page) -> None:
         kind = events.PAGE_UNDELIVERED
     else:
         kind = events.PAGE_UNASSIGNED
-    record_event(kind, page, by=SYSTEM, incident=page.incident, title=messages.get_present_title(page))
+    record_event(kind, page, by=SYSTEM, incident=page.incident, title=page.display_title)

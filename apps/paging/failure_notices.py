@@ -18,6 +18,7 @@ from apps.notifications.outbox import fit_subject, match_keys, sanitise_body
 from apps.notifications.personal_messages import amend_unsent, lock_reusable
 from apps.paging import messages
 from apps.paging.models import Page, PageLevel
+from apps.paging.state_text import describe_state
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.models import Event
 
@@ -74,8 +75,10 @@ def reduce_to_page(notice: Notification) -> None:
     """Replace an adopted message's text with the page's own, because the request in it can no longer be granted."""
     assert notice.page is not None
     notice.subject = messages.format_subject(notice.page)
-    notice.text = sanitise_body(messages.format_body_with_link(notice.page, messages.get_next_step(notice.page)))
-    notice.save(update_fields=["subject", "text"])
+    state_text = describe_state(notice.page.environment_id, notice.created_at)
+    notice.state_text = ""  # the request's scope may not be the page's, and every attempt comes through here
+    notice.text = sanitise_body(messages.format_body_with_link(notice.page, state_text))
+    notice.save(update_fields=["subject", "text", "state_text"])
 
 
 def _is_new_monitor_page(page: Page) -> bool:

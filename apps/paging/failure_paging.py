@@ -30,9 +30,7 @@ def page_for_outage(failure: Failure, report: FailureReport) -> None:
     key = f"failure:{failure.pk}:{failure.report_keys.index(report.deduplication_key)}"
     if Page.objects.filter(organisation=failure.organisation_id, deduplication_key=key).exists():
         return
-    cause = lifecycle.PageCause(
-        key, Severity.P1, report.title, environment, headline=report.title, message=report.summary
-    )
+    cause = lifecycle.PageCause(key, Severity.P1, report.title, environment, headline=report.title)
     page = lifecycle.build_page(None, cause)
     page.failure = failure
     lifecycle.trigger(page, recipients.list_pagers(environment))

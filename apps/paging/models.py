@@ -109,6 +109,11 @@ class Page(OrganisationRow):
         return reverse("releases:service", args=[self.environment.service.slug])
 
     @property
+    def display_title(self) -> str:
+        """A monitor's `title` includes the figures of its time, so its headline is shown instead."""
+        return self.title if self.alert_id else self.headline or self.title
+
+    @property
     def is_direct(self) -> bool:
         return bool(self.target_person_id or self.target_role_id)
 

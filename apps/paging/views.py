@@ -22,7 +22,7 @@ from apps.incidents.views import DeclareForm, get_internal_incident, render_acti
 from apps.paging import lifecycle, manual_paging, recipients, status
 from apps.paging.declaration import build_paging_option
 from apps.paging.forms import SendPageForm
-from apps.paging.messages import describe_alert, get_present_title
+from apps.paging.messages import describe_alert
 from apps.paging.models import Page
 from apps.paging.page_links import INVALID_LINK_MESSAGE, get_linked_notification
 from apps.status_pages.views import add_privacy_headers
@@ -96,7 +96,6 @@ def page_link(request: HttpRequest, token: str) -> HttpResponse:
         return redirect("paging:page_link", token)
     context = {
         "page": page,
-        "title": get_present_title(page),
         "recipient": link.recipient,
         "next_url": link.link_url if page.failure_id and link.link_url else page.subject_url,
         "alert_state": describe_alert(page),

@@ -1,15 +1,12 @@
-"""Plans and pages name the release that is failing now, although the incident began with another."""
+"""Plans name the release that is failing now, although the incident began with another."""
 
 from datetime import timedelta
 
 import pytest
-from django.utils import timezone
 
 from apps.detection.alarms.detections import record_detection
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
-from apps.paging import messages
-from apps.paging.lifecycle import PageCause, build_page
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import find_suggestion_finding
 from tests.detection.support.automatic_rollback import poll_watch_now
@@ -57,16 +54,3 @@ def test_later_release_is_rolled_back_automatically(calm_scenario, watch, pre_ap
 
 def test_later_failure_does_not_change_the_title(incident):
     assert fail_live_release(incident).title == OLD_TITLE
-
-
-def test_repeated_page_says_what_is_wrong_now(incident):
-    page = build_page(incident, PageCause("key", "P1", OLD_TITLE, incident.environment, headline=OLD_TITLE))
-    assert OLD_TITLE in messages.format_subject(page)
-
-    page.triggered_at = timezone.now() - timedelta(minutes=10)
-    assert messages.format_subject(page) == "P1 portal: INC-1 is still open"
-    assert OLD_TITLE not in messages.format_body(page, next_step="")
-
-    page.incident = fail_live_release(incident)
-    assert messages.format_subject(page) == "P1 portal: v2 failed verification in portal production"
-    assert OLD_TITLE not in messages.format_body(page, next_step="")

@@ -19,6 +19,7 @@ from apps.deployments.services.event_names import get_deployment_names
 from apps.detection.alarms import verdicts
 from apps.detection.alarms.detections import record_detection
 from apps.detection.monitors import watches
+from apps.health.conditions import describe_condition
 from apps.health.models import Failure, ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -185,14 +186,14 @@ def test_pre_approved_flag_change_starts_without_a_target_and_reports_its_result
     assert "It started automatically" in texts[0]
 
 
-def test_delayed_failure_email_is_dropped_once_the_release_is_replaced(team):
+def test_delayed_failure_email_is_dropped_once_its_failure_has_ended(team):
     fail(team.bad)
     respond(team.environment)
     read_inbox()
     email = Notification.objects.get(deduplication_key__startswith="verification-failed:", person=team.olly)
     email.last_error = "554 5.7.1 No"
     assert not is_outdated(email)
-    Environment.objects.filter(pk=team.environment.pk).update(live=team.good)
+    team.environment.failures.update(ended_at=timezone.now(), ending="recovered")
     assert is_outdated(email)
 
 
@@ -230,7 +231,7 @@ def test_notice_page_and_approval_request_are_one_email(team, watch, monkeypatch
     run = Rollback.objects.get()
     for approver in (team.ava, team.olly):
         assert Notification.objects.get(person=approver).link_url == run.approval_request.url
-        assert run.automatic_proposal.description in bodies[approver.email]
+        assert describe_condition(team.environment.conditions.get(kind="trigger")) in bodies[approver.email]
     page = Notification.objects.get(page__isnull=False)
     assert (page.person, page.urgent) == (team.olly, True)
     assert get_acknowledgement_url(page) in bodies[team.olly.email]
@@ -343,7 +344,7 @@ def test_late_report_asks_for_nothing_about_a_replaced_release(team):
     respond(team.environment)
     Environment.objects.update(live=DeploymentFactory(environment=team.environment), desired=None)
     consume_events()
-    assert "no longer current" in Notification.objects.get(person=team.olly).text
+    assert "Next step" not in Notification.objects.get(person=team.olly).text
 
 
 def test_author_of_a_superseded_failure_hears_of_the_real_end(team):

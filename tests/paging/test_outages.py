@@ -12,17 +12,15 @@ from django.utils import timezone
 from apps.deployments.models import Environment
 from apps.detection.events import FAILURE_REPORTED
 from apps.detection.response import FailureReport
-from apps.health.models import Failure
+from apps.health.conditions import Sighting, describe_condition, record_conditions
+from apps.health.models import Condition, ConditionKind, Failure
 from apps.incidents.models import Incident
-from apps.paging import events, lifecycle, messages
+from apps.notifications.models import Notification
+from apps.paging import events, lifecycle, state_text
 from apps.paging.failure_paging import page_for_outage
 from apps.paging.incident_changes import acknowledge_own_pages
-from apps.paging.messages import format_subject
 from apps.paging.models import Page
-from apps.releases import dependencies
-from apps.rollbacks.diagnosis import Diagnosis
-from apps.rollbacks.diagnosis.rules import OUTAGE_ADVICE
-from apps.rollbacks.models import EnvironmentResponse
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from apps.webhooks.payloads import should_publish
 from tests.communications.support.paging import (
@@ -46,6 +44,12 @@ def start_outage(team):
     return Page.objects.filter(incident=None).first()
 
 
+@transaction.atomic
+def stop_data_store(environment):
+    outage = Sighting("orders", timezone.now(), {"name": "orders", "problem": "is down"})
+    record_conditions(environment, ConditionKind.DEPENDENCY, [outage], timezone.now())
+
+
 def test_report_is_the_page_and_escalates_until_it_is_acknowledged(team):
     start_outage(team)
     assert len(mail.outbox) == len({email.to[0] for email in mail.outbox})
@@ -66,38 +70,66 @@ def test_report_is_the_page_and_escalates_until_it_is_acknowledged(team):
     assert not should_publish(Event.objects.get(kind=events.PAGE_ACKNOWLEDGED.name))
 
 
-def test_escalation_and_repeat_give_the_present_next_step(team, monkeypatch):
+def test_escalation_and_repeat_give_the_present_state(team):
     start_outage(team)
     skip_minutes(5)
     run_workers()
     assert mail.outbox[-1].to == [team.secondary.email]
-    assert OUTAGE_ADVICE in mail.outbox[-1].body
+    assert describe_condition(Condition.objects.get()) in mail.outbox[-1].body
 
-    outage = dependencies.DependencyFailure("the database", timezone.now(), problem="is down")
-    monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args: [outage])
+    stop_data_store(team.environment)
     for minutes in (5, 5, 15):
         skip_minutes(minutes)
         run_workers()
     assert "This is repeat 1" in mail.outbox[-1].body
-    assert "Fix the dependency first." in mail.outbox[-1].body
-    assert OUTAGE_ADVICE not in mail.outbox[-1].body
+    assert "“orders” is down" in mail.outbox[-1].body
 
 
-def test_alerts_page_gives_a_next_step_only_with_the_problem_that_it_is_about(team):
-    assert messages.get_next_step(team.page()) == ""
-
+def test_queued_page_describes_the_environment_as_it_is_when_sent(team):
     report_outage(team.environment)
+    consume_events()
+    condition = Condition.objects.get()
+    ongoing_text = describe_condition(condition)
+    assert ongoing_text in Notification.objects.get(person=team.primary).text
 
-    next_step = messages.get_next_step(Page.objects.get(alert__isnull=False))
-    assert next_step.startswith(f"Outage in {team.environment}. ")
-    assert OUTAGE_ADVICE in next_step
+    Condition.objects.update(until=timezone.now())
+    run_workers()
+
+    condition.refresh_from_db()
+    [email] = [email for email in mail.outbox if email.to == [team.primary.email]]
+    assert describe_condition(condition) in email.body
+    assert ongoing_text not in email.body
 
 
-def test_page_escalates_even_if_its_failure_cannot_be_diagnosed(team, monkeypatch):
+def test_page_that_an_earlier_version_queued_is_sent_as_it_is(team):
+    report_outage(team.environment)
+    consume_events()
+    Notification.objects.update(text="The site is down.", state_text="")
+    run_workers()
+    assert list_paged_addresses() == [team.primary.email]
+    assert all(email.body.startswith("The site is down.") for email in mail.outbox)
+
+
+def test_upgrade_during_an_outage_pages_no_one_twice(team):
+    page = start_outage(team)
+    sent_count = len(mail.outbox)
+    Condition.objects.all().delete()  # earlier versions stored none
+
+    for _ in range(2):
+        respond(team.environment)
+        run_workers()
+        store_rounds(team.environment, "x")
+
+    assert Condition.objects.filter(until=None).exists()
+    assert (Page.objects.triggered().get(), Failure.objects.get().is_open) == (page, True)
+    assert len(mail.outbox) == sent_count
+
+
+def test_page_escalates_even_if_its_environment_cannot_be_described(team, monkeypatch):
     start_outage(team)
     logged = []
-    monkeypatch.setattr(Diagnosis, "recommendation", property(lambda self: 1 / 0))
-    monkeypatch.setattr(messages.logger, "exception", lambda *arguments: logged.append(arguments))
+    monkeypatch.setattr(state_text, "diagnose", lambda environment: 1 / 0)
+    monkeypatch.setattr(state_text.logger, "exception", lambda *arguments: logged.append(arguments))
 
     skip_minutes(5)
     run_workers()
@@ -114,20 +146,6 @@ def test_any_responder_can_acknowledge_on_the_overview(team, stella):
     assert path in client.get("/").text
     assert client.post(path).url == page.subject_url
     assert Page.objects.get().acknowledged_by == team.manager
-
-
-@pytest.mark.parametrize("later_title", ["v3 failed verification", ""])
-def test_unanswered_page_shows_what_is_wrong_now(team, later_title):
-    page = start_outage(team)
-    client, link_path = sign_in(team.manager, force=True), get_link_path(mail.outbox[0].body)
-    assert page.title in client.get("/").text
-
-    EnvironmentResponse.objects.update(title=later_title, decided_at=page.triggered_at + timedelta(seconds=1))
-
-    expected = later_title or f"{team.environment} was unhealthy"
-    assert f">{expected}</a></h3>" in client.get("/").text
-    assert f">{expected}</h1>" in Client().get(link_path).text
-    assert expected in format_subject(page)
 
 
 def test_responders_decision_acknowledges_only_in_the_failing_environment(team):
@@ -164,7 +182,7 @@ def test_alerts_page_replaces_the_outages(team):
     assert Page.objects.unresolved().get() == alert_page
 
 
-def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged(team, monkeypatch):
+def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged(team):
     start_outage(team)
     earlier_page = team.page()
     run_workers()
@@ -173,15 +191,14 @@ def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged
     Failure.objects.update(started_at=paged_at, outage_started_at=paged_at, causes=["configuration"])
     team.environment.probe_rounds.all().delete()
     store_rounds(team.environment, DOWN + "x")  # an outage that began in the same second would have the same key
-    outage = dependencies.DependencyFailure("the database", timezone.now(), problem="is down")
-    monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args: [outage])
+    stop_data_store(team.environment)
     mail.outbox.clear()
 
     respond(team.environment)
     run_workers()
 
     assert Page.objects.triggered().get(incident=None).failure == Failure.objects.get(ended_at=None)
-    assert any("The database is down" in email.body for email in mail.outbox if email.to == [team.primary.email])
+    assert any("“orders” is down" in email.body for email in mail.outbox if email.to == [team.primary.email])
 
 
 @pytest.mark.parametrize("change", [{"notifies_outages": False}, {"kind": "staging"}])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from datetime import timedelta
 from uuid import UUID
 
@@ -43,12 +42,12 @@ from apps.notifications.time_format import format_local_time
 from apps.paging.alert_paging import send_monitor_pages
 from apps.paging.failure_paging import page_for_outage
 from apps.paging.lifecycle import lock_incident
+from apps.paging.state_text import describe_state
 from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
-from apps.rollbacks.diagnosis import ProblemKind, Reason
+from apps.rollbacks.diagnosis import ProblemKind
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
-from apps.timeline.audit_log import get_events_about
 from apps.timeline.clock_state import is_repeating_time
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
@@ -126,24 +125,19 @@ class FailureNotice:
         self.is_offered = bool(
             self.run and self.run.state == RollbackState.AWAITING_APPROVAL and not self.run.is_outdated
         )
-        # A late handler still says what was wrong, but asks for nothing that is no longer needed.
-        if not self.failure.is_open or _has_release_moved_on(report, self.release, environment):
-            is_urgent = report.is_urgent and self.failure.is_open
-            report = replace(
-                report, next_step="This message was delayed, and is no longer current.", is_urgent=is_urgent
-            )
-        elif self.run and report.reason_code == Reason.AWAITING_APPROVAL and not self.is_offered:
-            report = replace(report, next_step=f"{self.run.reference} was proposed, and no longer awaits approval.")
         self.report = report
-        headline = "" if report.problem == ProblemKind.MET_TRIGGER else f"{report.title}."  # its summary has the title
-        self.body = "\n".join(filter(None, [headline, report.summary, report.next_step]))
+        self.state_text = describe_state(environment.pk, event.occurred_at)
+        # A verdict's figures are history. Those of any other problem would repeat the state, and could be outdated.
+        summary = report.summary if report.problem in VERDICTS or not self.state_text else ""
+        self.body = "\n".join(filter(None, [f"{report.title.rstrip('.')}.", summary, self.state_text]))
 
     def send(self) -> None:
         incident = lock_incident(self.event.incident_id) if self.event.incident_id else None
         shifts = list_on_call(self.environment.organisation_id)
         on_call = filter_authorised([shift.person for shift in shifts], self.environment)
         audience = self._load_audience(on_call)
-        urgent_ids = [person.pk for person in (on_call or self._list_responders(audience))[:1] if self.report.is_urgent]
+        is_urgent = self.report.is_urgent and self.failure.is_open
+        urgent_ids = [person.pk for person in (on_call or self._list_responders(audience))[:1] if is_urgent]
         covered = self._join_approval_request(urgent_ids) | self._list_paged(incident)
         key, scopes = self.report.deduplication_key, [get_scope(self.environment)]
         notify_people(
@@ -158,6 +152,7 @@ class FailureNotice:
             phone_alert_ids=() if self.report.need == Need.CHECK else urgent_ids,
             skip=covered,
             incident=incident,
+            state_text=self.state_text,
         )
         text = f"{self.body}\n{settings.BASE_URL}{self.path}"
         send_direct_messages(
@@ -168,6 +163,7 @@ class FailureNotice:
             scopes=scopes,
             skip=covered,
             incident=incident,
+            state_text=self.state_text,
         )
         if incident:  # in this transaction, so that no notice leaves before it has its acknowledgement link
             send_monitor_pages(incident, self.environment)
@@ -220,8 +216,9 @@ class FailureNotice:
         for message in lock_reusable(self._get_companions().filter(approval_request=self.run.approval_request)):
             if message.person and filter_authorised([message.person], self.environment):
                 # Both may say why the rollback did not start automatically.
-                lines = [line for line in message.text.split("\n") if not line or line not in self.report.next_step]
+                lines = [line for line in message.text.split("\n") if not line or line not in self.state_text]
                 text = "\n".join([self.body, "", *lines])
+                message.state_text = self.state_text if message.scope_ids == [self.environment.pk] else ""
                 amend_unsent(message, subject=message.subject, text=text, urgent=message.person.pk in urgent_ids)
                 covered.add((message.person.pk, message.delivery_channel))
         return covered
@@ -249,6 +246,7 @@ class FailureNotice:
                 deduplication_key=self.report.deduplication_key,
                 kind=NotificationKind.FAILURE_REPORT,
                 scopes=[get_scope(self.environment)],
+                state_text=self.state_text,
                 mentions=sorted(get_mention_handles(chat, mentioned_ids).values()),
             )
 
@@ -328,27 +326,6 @@ def _get_messages(
     is_during = Q(scope_ids__contains=[environment.pk], created_at__gte=failures[-1].started_at)
     messages = history.get_personal_messages(environment.organisation_id)
     return messages.filter(history.match_reports(failures) | (is_during & is_related))
-
-
-def is_report_current(notification: Notification) -> bool:
-    """Return whether a report's failure is still open, and what it says of a release still holds."""
-    key = notification.deduplication_key.removesuffix(f":{notification.person_id}")
-    failure = Failure.objects.filter(ended_at=None, report_keys__contains=[key]).first()
-    if failure is None:
-        return False
-    environment = failure.environment
-    reports = get_events_about(environment).filter(kind=FAILURE_REPORTED.name, details__deduplication_key=key)
-    report = FailureReport.parse(reports.latest("pk").details)
-    return not _has_release_moved_on(report, _find_release(report), environment)
-
-
-def _has_release_moved_on(report: FailureReport, release: Deployment | None, environment: Environment) -> bool:
-    """Return whether the report's release has been replaced, or its rollout is no longer stuck."""
-    if release is None:
-        return False
-    if report.problem == ProblemKind.STUCK_ROLLOUT:
-        return environment.stuck_release != release
-    return release.pk not in (environment.live_id, environment.desired_id)
 
 
 def is_still_signed_out(key_parts: list[str]) -> bool:

@@ -13,7 +13,6 @@ from apps.deployments.services import resolve_deployment_id
 from apps.detection import events
 from apps.detection.response import reporting
 from apps.detection.response.actions import Decision, Need
-from apps.detection.response.next_steps import add_next_step
 from apps.detection.response.reporting import FLAPPING_QUIET_PERIOD, Ending, Progress
 from apps.detection.response.state import EnvironmentState, Impact, Problem
 from apps.health.models import Failure
@@ -51,7 +50,7 @@ class FailureReport(EventDetails):
     is_urgent: bool
     title: str
     summary: str
-    next_step: str
+    next_step: str  # why no rollback started, for the audit log
     release_id: str
     run_id: str
     should_page: bool = False
@@ -142,7 +141,7 @@ def _report(failure: Failure, environment: Environment, state: EnvironmentState,
         is_new_outage=problem.is_new_outage,
         title=problem.title,
         summary=problem.details,
-        next_step=add_next_step(environment, decision, state.now).explanation,
+        next_step=decision.note,
         release_id=str(problem.release_id or ""),
         run_id=str(run.id) if run else "",
     )

@@ -92,7 +92,7 @@ def create_run(case: Case, plan: PreparedProposal, decision: Decision, pre_appro
     was_start_promised = decision.reason not in (Reason.NOT_PRE_APPROVED, Reason.PROPOSE_ONLY)
     denial = decision.why_not_started if was_start_promised else ""
     if denial:
-        text = f"It did not start automatically. {denial}"
+        text = f"The rollback did not start automatically. {denial}"
         finding: Finding = {"level": "warning", "code": AUTO_START_FINDING_CODE, "text": text}
         plan = add_finding(plan, finding, unless_stated=denial)
     rollback = proposals.propose(*plan, involvement_by_person=case.find_involved_people())

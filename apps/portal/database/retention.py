@@ -158,7 +158,7 @@ def _delete_conditions(before: datetime) -> int:
 def _clear_notification_text(before: datetime) -> int:
     """Clear the text of finished notifications. Their rows stay, because they prevent duplicates."""
     batch = _get_clearable_notifications(before).values("pk")[:DELETE_BATCH_SIZE]
-    return Notification.objects.filter(pk__in=batch).update(text="")
+    return Notification.objects.filter(pk__in=batch).update(text="", state_text="")
 
 
 def _get_clearable_notifications(before: datetime) -> QuerySet[Notification]:

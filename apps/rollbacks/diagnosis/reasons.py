@@ -8,9 +8,9 @@ RUN_TEXTS: dict[str, str] = {
     Reason.RUN_IN_PROGRESS: "{run} is in progress.",
     Reason.RUN_STOPPED: "{run} has stopped, and blocks other rollbacks.",
     Reason.AWAITING_APPROVAL: "{run} is waiting for approval.",
-    Reason.MEASURING_OUTCOME: "The portal is measuring the outcome of {run}.",
+    Reason.MEASURING_OUTCOME: "{run} has run, and its outcome is being measured.",
     Reason.WORSE_OUTCOME: "{run} made things worse.",
-    Reason.ROLLBACK_DID_NOT_HELP: "The service was still failing after {run}.",
+    Reason.ROLLBACK_DID_NOT_HELP: "{run} did not end the failure.",
 }
 REASON_TEXTS: dict[str, str] = {
     Reason.ALREADY_PROPOSED: "A rollback of this release was already proposed.",

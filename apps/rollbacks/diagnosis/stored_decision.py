@@ -45,6 +45,11 @@ class StoredDecision:
     advice_title: str = ""
 
     @property
+    def note(self) -> str:
+        """Why no rollback starts automatically, or ""."""
+        return self.action_note
+
+    @property
     def is_about_verdict(self) -> bool:
         return self.problem == ProblemKind.FAILED_VERIFICATION
 
