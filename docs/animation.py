@@ -47,14 +47,14 @@ def record(demo: screenshots.Demo) -> Iterator[Frame]:
     commander.locator(".incident-row", has_text=screenshots.INCIDENT_TITLE).click()
     commander.wait_for_url(re.compile("/incidents/"), wait_until="load")
     incident_url = commander.url
-    commander.get_by_text("What changed").wait_for()
+    commander.locator("#state-panel").wait_for()
     yield capture(commander, FAILURE, 3000)
 
     commander.goto(demo.url)
     founder.goto(screenshots.propose_rollback(production_row))
     screenshots.approve(founder)
     lead.goto(incident_url)
-    lead.get_by_text("What changed").wait_for()
+    lead.locator("#state-panel").wait_for()
     yield capture(lead, APPROVAL, 3500)
     for checkbox in lead.get_by_role("checkbox", name="I accept").all():
         checkbox.check()

@@ -324,17 +324,19 @@ def _iter_problems(overview: Overview, person: Person, listed_tasks: Sequence[Ta
 def _build_problem_task(overview: Overview, person: Person, row: EnvironmentRow) -> Task | None:
     environment, step, observed = row.environment, row.next_step, row.report.observed
     is_failing = (row.health or overview.health[environment.pk]).is_failing
-    has_problem = bool(is_failing or observed or row.summary.live_fault)
+    incidents = (row for row in overview.incidents if environment.pk in (row.environment_id, *row.affected_ids))
+    incident = next((row for row in incidents if not row.is_drill), None)
+    # An incident is itself observed, as a person's report, and has its own rows.
+    has_problem = bool(is_failing or row.summary.live_fault or (observed and not incident))
     if step and _has_permission(person, PROPOSE, environment):
         task = Task("urgent", step.title, str(environment), row.next_step_url, "View next step", observations=observed)
         if step.rule is Rule.FAULTY_RELEASE:
             return replace(task, observations=tuple(dict.fromkeys((step.evidence, *observed))))
-        if step.rule is Rule.OPEN_RUN and has_problem:
+        if step.rule is Rule.OPEN_RUN and (has_problem or observed):
             return replace(task, state="open", action="View run")
     if not has_problem or not _has_permission(person, DECLARE, environment):
         return None
-    incidents = (row for row in overview.incidents if environment.pk in (row.environment_id, *row.affected_ids))
-    if incident := next((row for row in incidents if not row.is_drill), None):
+    if incident:
         url, action = incident.get_absolute_url(), f"Open {incident.reference}"
     elif is_failing:
         url, action = reverse("incidents:new", query={"environment": str(environment.pk)}), "Declare incident"

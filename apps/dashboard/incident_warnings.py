@@ -29,6 +29,7 @@ class IncidentWarnings:
     needs_confirmation: bool = False
     unconfirmed_change: UnconfirmedChange | None = None
     may_confirm_resolution: bool = False  # offered in the menu, not the banner
+    live_problem: str = ""  # in the host's own words
     unacknowledged_names: list[str] = field(default_factory=list)
     still_running: list[StillRunningWarning] = field(default_factory=list)
     failing_dependencies: list[DependencyStatus] = field(default_factory=list)
@@ -39,7 +40,7 @@ class IncidentWarnings:
 
     @property
     def is_critical(self) -> bool:
-        return any(status.is_exhausted for status in self.paging_statuses)
+        return bool(self.live_problem) or any(status.is_exhausted for status in self.paging_statuses)
 
 
 def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
@@ -50,6 +51,7 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     warnings = IncidentWarnings(
         other_runs=situation.other_runs,
         runs_with_failed_checks=[] if incident.resolved_at else _list_runs_with_failed_checks(situation),
+        live_problem="" if incident.resolved_at else incident.environment.live_problem,
         needs_confirmation=incident.needs_confirmation and not incident.resolved_at,
     )
     # These two flags cover only the primary service or environment, so they cannot rule out rows in the others.

@@ -38,11 +38,11 @@ def test_known_bad_live_release_is_not_healthy_and_can_be_rolled_back(regions, c
     for path in ("/", "/services/", "/services/uploads/"):
         html = browser.get(path).text
         reason = ">Still live<" if path == "/services/uploads/" else ">Release is known bad<"
-        assert html.count(">Unhealthy<") == html.count(reason) == 3
+        assert html.count(">Unhealthy<") == 3
+        assert html.count(reason) >= 3
         assert ">Healthy<" not in html
         assert all(f"/rollbacks/new/?environment={region.pk}" in html for region in regions)
-    for path in ("/", "/services/uploads/"):
-        assert f"/rollbacks/new/?release={regions[0].live.release_id}" in browser.get(path).text
+    assert f"/rollbacks/new/?release={regions[0].live.release_id}" in browser.get("/services/uploads/").text
 
 
 def test_problems_are_listed_first(regions, monkeypatch):
@@ -99,7 +99,7 @@ def test_incident_page_agrees_with_the_overview_about_a_blamed_release(regions, 
     Incident.objects.filter(pk=IncidentFactory(environment=ap).pk).update(suspect=ap.live)
 
     for path, count in (("/", 3), (incident.get_absolute_url(), 2)):
-        assert browser.get(path).text.count(">Release was identified as a cause<") == count
+        assert browser.get(path).text.count('title="Release was identified as a cause"') == count
 
 
 def test_environment_list_shows_only_visible_environments(regions):

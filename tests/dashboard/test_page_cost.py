@@ -143,6 +143,7 @@ def test_failure_costs_the_same_queries_in_ten_environments_as_in_one(add_region
     ten = ServiceFactory(slug="ten", organisation=one.organisation)
     environments = add_regions(one, ["eu"]) + add_regions(ten, [f"eu-{number}" for number in range(10)])
     browser = sign_in(PersonFactory(organisation=one.organisation, roles=["incident-commander"]))
+    healthy_with_one, healthy_with_ten = count_queries("")  # each environment's history has queries of its own
     for environment in environments:
         record_probe_round(environment, failures=10)
         fail(environment.live)
@@ -151,3 +152,5 @@ def test_failure_costs_the_same_queries_in_ten_environments_as_in_one(add_region
     for part in ("matrix/", "state/"):
         with_one, with_ten = count_queries(part)
         assert with_ten == with_one, part
+    with_one, with_ten = count_queries("")
+    assert with_ten - healthy_with_ten == with_one - healthy_with_one

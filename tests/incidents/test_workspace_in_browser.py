@@ -10,9 +10,9 @@ from playwright.sync_api import expect
 
 from apps.approvals.requests.ballot import Ballot
 from apps.checklists.lifecycle import create_checklist
-from apps.deployments.models import Service
+from apps.deployments.models import Environment, Service
 from apps.incidents.impact.scope import add_environments
-from apps.incidents.lifecycle import change_severity
+from apps.incidents.lifecycle import change_severity, identify
 from apps.incidents.timeline import notes
 from apps.rollbacks.engine import worker
 from apps.rollbacks.lifecycle import vote_on_run
@@ -148,7 +148,9 @@ def test_long_names_and_many_incidents_leave_the_page_usable(settings, environme
     create_checklist(incident, None, long_name, [{"text": long_name}], by=SYSTEM)
     with open_incident(settings, ian, incident) as page:
         expect(page.locator(".banner:visible")).to_have_count(1)
-        assert_usable_on_every_screen(page, page.locator("#decision .button-primary"))
+        assert_usable_on_every_screen(
+            page, page.locator("#state-panel").get_by_role("link", name="Roll back", exact=True)
+        )
         page.locator("[data-tab=follow-ups]").click()
         checkbox = page.get_by_role("checkbox", name=long_name)
         checkbox.click()
@@ -156,3 +158,27 @@ def test_long_names_and_many_incidents_leave_the_page_usable(settings, environme
         expect(page.locator("#follow-up-count")).to_be_empty()
         assert_usable_on_every_screen(page, checkbox)
         assert_accessible(page)
+
+
+def test_state_panel_keeps_its_logs_when_it_gains_a_next_step(settings, environment, ian):
+    create_live_deployment(environment, "v2.31.0", 9000, good=True)
+    live = create_live_deployment(environment, "v2.31.1", 4000)
+    record_probe_round(environment, failures=7)
+    Environment.objects.update(host_report={"host": "Docker Compose"})
+    incident = IncidentFactory(environment=environment, severity="P2")
+    with open_incident(settings, ian, incident) as page:
+        panel, logs = page.locator("#state-panel"), page.locator("#state-log-lines [role=status]")
+        roll_back = panel.get_by_role("link", name="Roll back", exact=True)
+        expect(page.locator(".button-primary:visible")).to_have_count(0)
+        assert_first_screen(page, panel)
+        assert_accessible(page)
+        page.set_viewport_size(PHONE_SCREEN)
+        assert_first_screen(page, panel.locator("[data-part=observed]"), roll_back)
+        panel.get_by_role("link", name="Read logs").click()
+        expect(logs).to_be_visible()
+
+        call_in_thread(lambda: identify(incident, by=ian, suspect=live))
+
+        expect(panel.get_by_role("heading")).to_have_text("Roll back to v2.31.0", timeout=LIVE_TIMEOUT_MS)
+        expect(roll_back).to_have_class("button button-primary")
+        expect(logs).to_be_visible()

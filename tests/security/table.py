@@ -325,6 +325,7 @@ DEPLOYMENTS = {
     "releases:service": REQUIRES_SEE,
     "releases:service_stream": requires(SEE_INTERNAL, REGISTER_DEPLOYMENTS),
     "releases:service_poll": requires(SEE_INTERNAL, REGISTER_DEPLOYMENTS),
+    "incidents:service_state": requires(SEE_INTERNAL, REGISTER_DEPLOYMENTS),
     "releases:matrix": requires(SEE_INTERNAL, REGISTER_DEPLOYMENTS),
     "deployments:create_service": requires(ADMINISTER, body={"name": "New", "slug": "new", "rto_minutes": "60"}),
     "deployments:change_service": requires(ADMINISTER, body={"name": "Portal", "rto_minutes": "60"}),

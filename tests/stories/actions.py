@@ -39,7 +39,7 @@ def declare(page: Page, title: str) -> str:
 
 def propose(page: Page, **inputs: str) -> str:
     """Propose a rollback from the incident page with these playbook inputs; return the plan's path."""
-    page.locator("#decision").get_by_role("link", name="Roll back", exact=True).click()
+    page.locator("#state-panel").get_by_role("link", name="Roll back", exact=True).click()
     for name, value in inputs.items():
         with page.expect_response("**/rollbacks/new/"):  # an input can change the previewed plan
             page.locator(f"#input-{name}").fill(value)

@@ -51,14 +51,15 @@ def test_rollback_flow_from_alert_to_roll_forward(cast: DemoUsers, demo: Demo) -
 
 
 def assert_incident_summary(page: Page) -> None:
-    """Story 1: what is broken, since when, the suspect release, the countdown and one primary action."""
+    """Story 1: what is broken, since when, what changed, the countdown and one primary action."""
     page.locator(".incident-row", has_text="Share links fail for agencies").click()
     details = page.locator("#details")
-    for expected_text in ("What changed", "v2.31.0", "RTO"):
+    for expected_text in ("Cause", "RTO"):
         expect(details).to_contain_text(expected_text)
     assert details.locator("count-down").count() >= 1
     expect(page.locator(".button-primary:visible")).to_have_text("Roll back")
-    expect(page.locator("#decision")).to_contain_text("Roll back Client app production to v2.30.4")
+    expect(page.locator("#state-heading")).to_have_text("Roll back to v2.30.4")
+    expect(page.locator("#state-panel [data-part=changed]")).to_contain_text("v2.31.0")
 
 
 def assert_plan_content(page: Page) -> None:

@@ -6,14 +6,13 @@ from uuid import UUID
 
 from django import template
 
-from apps.accounts.models import Person
-from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import Visibility, get_scope, may
+from apps.accounts.permissions import Visibility, get_scope
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.models import VerificationSample
 from apps.incidents.impact import MeasuredRecovery
 from apps.releases.verification import Chart, can_verify, list_blind_spots, load_charts, load_connection_errors
 from apps.releases.views import HistoryRow
+from apps.releases.views.service_page import HistoryPage
 
 register = template.Library()
 
@@ -46,6 +45,13 @@ def verification_blocked_notices(
 
 
 @register.filter
+def has_live_failure(environment: Environment) -> bool:
+    """For an environment of the release matrix, which annotates `is_live_faulty`. No query."""
+    live = environment.live
+    return live is not None and live.has_failed_verification and getattr(environment, "is_live_faulty", True)
+
+
+@register.filter
 def current_verification(environments: Iterable[Environment]) -> Deployment | None:
     """Return the live deployment to show first: one that failed, else one being verified, else the first."""
     deployments = [environment.live for environment in environments if environment.live]
@@ -64,12 +70,11 @@ def history_charts(history: Iterable[HistoryRow], environment: Environment) -> d
 
 @register.simple_tag
 def history_connection_errors(
-    history: Iterable[HistoryRow], environment: Environment, person: Person
+    histories: Iterable[HistoryPage], internal_visibility: Visibility
 ) -> dict[UUID, list[VerificationSample]]:
-    """Load the connection errors of all rows, if the person has internal access to the environment."""
-    if not may(person, SEE_INTERNAL, environment):
-        return {}
-    return load_connection_errors(row.target.deployment for row in history)
+    """Load the connection errors of all rows, in the environments to which the viewer has internal access."""
+    visible = [history for history in histories if internal_visibility.includes(get_scope(history.environment))]
+    return load_connection_errors(row.target.deployment for history in visible for row in history.rows)
 
 
 @register.filter

@@ -134,7 +134,7 @@ def get_run_action(step: NextStep) -> Action:
 
 
 def _build_neutral_header(environment: Environment, is_failing: bool) -> Header:
-    live = None if get_live_status(environment).is_in_doubt else environment.live
+    live = environment.live if get_live_status(environment).is_current else None
     title = f"{environment} is failing" if is_failing else str(environment)
     return Header(icon="activity", title=title, caption=f"{live.version} is live" if live else "")
 

@@ -110,6 +110,17 @@ def test_only_roles_that_may_propose_are_offered_logs_and_can_read_them(host):
             assert (host.url in client.get(path, follow=True).text) == may_propose, (role.slug, path)
 
 
+def test_state_panel_offers_logs_without_reading_them(host):
+    incident, client = IncidentFactory(environment=host.environment), host.sign_in()
+    for path in (
+        incident.get_absolute_url(),
+        reverse("incidents:next_step", args=[incident.pk]),
+        reverse("incidents:service_state", args=["shop"]),
+    ):
+        assert host.url in client.get(path).text.partition('id="state-logs"')[2], path
+    assert not RunnerJob.objects.exists()
+
+
 def test_tokens_visitors_and_other_organisations_get_nothing(host):
     commander = PersonFactory(organisation=host.runner.organisation, roles=["admin", "incident-commander"])
     outsider = sign_in(PersonFactory(roles=["admin", "incident-commander"]), force=True)
