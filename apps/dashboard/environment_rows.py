@@ -25,6 +25,7 @@ from apps.rollbacks.advice import get_run_action
 from apps.rollbacks.diagnosis import (
     Advice,
     NextStep,
+    Observation,
     Rule,
     StateReport,
     get_overdue_time,
@@ -58,6 +59,11 @@ class EnvironmentRow:
         return self.report.next_step
 
     @property
+    def measured(self) -> list[Observation]:
+        """The observations other than people's reports, which do not decide the health status."""
+        return [observation for observation in self.report.observed if not observation.is_user_report]
+
+    @property
     def shows_next_step(self) -> bool:
         """Whether a table names the step. The row's button already leads to an open run."""
         return self.next_step is not None and self.next_step.rule is not Rule.OPEN_RUN
@@ -89,15 +95,17 @@ class EnvironmentRow:
 
     @property
     def health_status(self) -> Status:
-        """Its reason is what was observed, if anything was."""
+        """Its reason is what was measured, if anything was."""
         status = get_health_status(self.environment, self.health, self.summary.live_fault)
-        text = " ".join(observation.text for observation in self.report.observed)
+        text = " ".join(observation.text for observation in self.measured)
         return replace(status, reason=text, summary=text, has_own_notice=False) if text else status
 
     @property
     def health_note(self) -> str:
-        """The reason for the health status, unless the service page has no need for it."""
+        """The reason for the health status, unless an observation or a notice gives it."""
         status = self.health_status
+        if self.measured:
+            return ""
         if status.state == HealthState.HEALTHY:
             return status.summary
         return "" if status.has_own_notice else status.reason
@@ -109,7 +117,7 @@ class EnvironmentRow:
     @property
     def has_rollback_warning(self) -> bool:
         """Whether a table shows a warning in place of the rollback status's reason. Both do not fit on one line."""
-        is_start_blocked = self.start_blocker and not self.report.observed and not self.rollback
+        is_start_blocked = self.start_blocker and not self.measured and not self.rollback
         # A readiness problem is the reason for the state beside it, and also affects a manual rollback.
         return bool(self.shows_next_step or self.overdue_since or (is_start_blocked and not self.readiness.problems))
 

@@ -327,7 +327,7 @@ def _build_problem_task(overview: Overview, person: Person, row: EnvironmentRow)
     incidents = (row for row in overview.incidents if environment.pk in (row.environment_id, *row.affected_ids))
     incident = next((row for row in incidents if not row.is_drill), None)
     # An incident is itself observed, as a person's report, and has its own rows.
-    has_problem = bool(is_failing or row.summary.live_fault or (observed and not incident))
+    has_problem = bool(is_failing or row.measured or row.summary.live_fault or (observed and not incident))
     if step and _has_permission(person, PROPOSE, environment):
         task = Task("urgent", step.title, str(environment), row.next_step_url, "View next step", observations=observed)
         if step.rule is Rule.FAULTY_RELEASE:
@@ -343,7 +343,8 @@ def _build_problem_task(overview: Overview, person: Person, row: EnvironmentRow)
     else:
         url, action = row.state_url, "View service"
     title = f"{environment} is failing" if is_failing else str(environment)
-    subject = row.health_status.detail if row.health and not observed else ""
+    is_unexplained = row.health and not row.measured and (is_failing or row.summary.live_fault)
+    subject = row.health_status.detail if is_unexplained else ""
     return Task("urgent" if is_failing else "open", title, subject, url, action, observations=observed)
 
 

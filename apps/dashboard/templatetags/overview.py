@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from operator import attrgetter
 from uuid import UUID
 
 from django import template
@@ -38,7 +39,7 @@ def environment_rows(environments: Iterable[Environment], internal_visibility: V
 
 @register.filter
 def has_any(rows: Iterable[EnvironmentRow], attribute: str) -> bool:
-    return any(getattr(row, attribute) for row in rows)
+    return any(map(attrgetter(attribute), rows))
 
 
 @register.filter

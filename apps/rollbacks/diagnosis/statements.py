@@ -19,6 +19,7 @@ class Observation:
     text: str
     is_ongoing: bool = False
     condition_id: UUID | None = None
+    is_user_report: bool = False
 
 
 @dataclass(frozen=True)

@@ -41,7 +41,8 @@ def observe(condition: Condition, state: State) -> Observation:
     """State a condition that has not been seen lately in the past tense, with the time of its last sighting."""
     is_ongoing = is_current(condition, state.environment, state.now)
     at = condition.since if is_ongoing else condition.last_seen_at
-    return Observation(at, describe_condition(condition, is_current=is_ongoing), is_ongoing, condition.pk)
+    text = describe_condition(condition, is_current=is_ongoing)
+    return Observation(at, text, is_ongoing, condition.pk, is_user_report=condition.kind == ConditionKind.USER_REPORT)
 
 
 def _follow_open_run(state: State) -> NextStep | None:
