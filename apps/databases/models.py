@@ -44,8 +44,7 @@ class SchemaSource(OrganisationRow):
     error = models.TextField(blank=True)  # of the latest attempt
     failure_count = models.PositiveIntegerField(default=0)
     is_unreachable = models.BooleanField(default=False, db_default=False)  # the cause of `error`
-    unreachable_since = models.DateTimeField(null=True)  # the start of the latest outage
-    recovered_at = models.DateTimeField(null=True)  # its end
+    unreachable_since = models.DateTimeField(null=True)  # until a read succeeds
     recent_changes = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
     applied_repairs = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
     gate_passed_at = models.DateTimeField(null=True)
@@ -58,11 +57,6 @@ class SchemaSource(OrganisationRow):
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["connection", "hosted_name"], name="one_source_per_database")]
-
-    @property
-    def has_open_outage(self) -> bool:
-        """Whether the database was unreachable, and no read has succeeded since."""
-        return self.unreachable_since is not None and self.recovered_at is None
 
     @property
     def deploying_since(self) -> datetime | None:

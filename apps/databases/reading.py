@@ -199,7 +199,7 @@ def _store_success(
         error="",
         failure_count=0,
         is_unreachable=False,
-        recovered_at=reading.started_at if source.has_open_outage else source.recovered_at,
+        unreachable_since=None,
         recent_changes=source.recent_changes,
         applied_repairs=source.applied_repairs,
     )
@@ -225,8 +225,8 @@ def _store_failure(lease: Lease[SchemaSource], environments: QuerySet[Environmen
     has_worked = source.database_key == get_database_key(source.connection, source.hosted_name)
     is_unreachable = has_worked and isinstance(error, DatabaseUnreachableError)
     fields = {"error": str(error), "failure_count": source.failure_count + 1, "is_unreachable": is_unreachable}
-    if is_unreachable and not source.has_open_outage:
-        fields |= {"unreachable_since": timezone.now(), "recovered_at": None}
+    if is_unreachable and source.unreachable_since is None:
+        fields["unreachable_since"] = timezone.now()
     affected = outages.lock_affected(environments, is_unreachable=is_unreachable)
     # Releasing our lease on the source stores the fields, unless another worker has taken the lease over.
     is_stored = schedule.release(lease, delay=delay, **fields)

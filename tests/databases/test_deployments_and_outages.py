@@ -129,7 +129,8 @@ def test_outage_is_dated_and_outlasts_a_read_that_could_not_be_made(shop, postgr
     shop.read()
     source = SchemaSource.objects.get()
     assert not source.is_unreachable
-    assert source.recovered_at > source.unreachable_since == since
+    outages = shop.environment.conditions.filter(kind="dependency").order_by("until")
+    assert [(outage.since, outage.has_recovered) for outage in outages] == [(since, False), (since, True)]
 
 
 def test_lock_timeout_is_not_an_outage(shop, postgres, monkeypatch):

@@ -164,6 +164,7 @@ def test_drill_is_started_and_closed_through_pages(browser_for, ian, stella, pla
     response = browser.post("/drills/playbooks/by-hand/start/", {"environment": staging.pk})
     assert "Put it back" in browser.get(response.url).content.decode()
     drill = Drill.objects.get()
+    assert not staging.conditions.exists()
     # The lessons learnt are required.
     assert browser.post(f"{drill.get_absolute_url()}outcome/", {"outcome": "worked"}).status_code == 422
     browser.post(f"{drill.get_absolute_url()}outcome/", {"outcome": "worked", "lessons": "Keep the key at hand."})

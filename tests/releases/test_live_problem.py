@@ -110,7 +110,6 @@ def test_dependencies_are_stored_while_the_runner_reports_them(
     dependencies = [{"name": "db", "problem": "is unhealthy"}, {"name": "cache", "problem": ""}]
     report = build_report(monkeypatch, scenario.bad.reference, "", dependencies=dependencies)
     environment = apply_host_report(scenario.environment, report)
-    dependencies[0]["failed_at"] = environment.host_report["at"]
     assert (environment.host_report["dependencies"], environment.live_problem) == (dependencies, "")
     environment = apply_host_report(environment, build_report(monkeypatch, scenario.bad.reference, ""))
     assert "dependencies" not in environment.host_report

@@ -24,16 +24,6 @@ class HostProcess:
 
 
 @dataclass(frozen=True)
-class HostDataStore:
-    """A data store and its latest outage, if it has had one. `problem` is empty while it is healthy."""
-
-    name: str
-    problem: str
-    failed_at: datetime | None
-    recovered_at: datetime | None
-
-
-@dataclass(frozen=True)
 class HostStatusEvent:
     """The latest audit event about the host's status. It `is_outdated` if the status has changed again since."""
 
@@ -65,7 +55,7 @@ class HostState:
     reports_processes: bool
     unstable_processes: Mapping[str, HostProcess]
     recent_restarts: Mapping[str, datetime]  # processes that came back up too recently to count as stable
-    data_stores: tuple[HostDataStore, ...]
+    store_problems: Mapping[str, str]  # of the failing data stores, by name
     status_event: HostStatusEvent | None
 
     @classmethod
@@ -96,7 +86,7 @@ class HostState:
                 for name, process in stored.get("processes", {}).items()
             },
             recent_restarts={name: datetime.fromisoformat(at) for name, at in stored.get("restarted_at", {}).items()},
-            data_stores=tuple(_parse_data_store(store) for store in stored.get("dependencies", ())),
+            store_problems={row["name"]: row["problem"] for row in stored.get("dependencies", ()) if row["problem"]},
             status_event=HostStatusEvent(datetime.fromisoformat(event["at"]), event["is_outdated"]) if event else None,
         )
 
@@ -108,10 +98,6 @@ class HostState:
     @property
     def crashing_processes(self) -> list[str]:
         return sorted(name for name, process in self.unstable_processes.items() if process.is_crashing)
-
-    @property
-    def has_failing_store(self) -> bool:
-        return any(store.problem for store in self.data_stores)
 
     @property
     def poll_delay(self) -> timedelta:
@@ -129,12 +115,6 @@ class HostState:
     def predates(self, changed_at: datetime | None) -> bool:
         """Return whether the report is known to be older than a change."""
         return self.reported_at is not None and changed_at is not None and self.reported_at < changed_at
-
-
-def _parse_data_store(stored: Mapping[str, str]) -> HostDataStore:
-    return HostDataStore(
-        stored["name"], stored["problem"], _parse_time(stored.get("failed_at")), _parse_time(stored.get("recovered_at"))
-    )
 
 
 def _parse_time(text: str | None) -> datetime | None:

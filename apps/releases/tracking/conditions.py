@@ -44,13 +44,8 @@ def record_data_stores(environment: Environment) -> None:
         return
     delay_seconds = host.poll_delay.total_seconds()
     sightings = [
-        Sighting(
-            f"{STORE_PREFIX}{store.name}",
-            store.failed_at or host.reported_at,
-            asdict(DependencyFigures(store.name, store.problem, delay_seconds)),
-        )
-        for store in host.data_stores
-        if store.problem
+        Sighting(STORE_PREFIX + name, host.reported_at, asdict(DependencyFigures(name, problem, delay_seconds)))
+        for name, problem in host.store_problems.items()
     ]
     record_conditions(environment, ConditionKind.DEPENDENCY, sightings, host.reported_at, prefix=STORE_PREFIX)
 

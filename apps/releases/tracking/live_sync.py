@@ -45,7 +45,7 @@ from apps.releases.tracking.release_changes import (
 )
 from apps.releases.tracking.restarts import add_recent_restarts
 from apps.releases.tracking.rollouts import Rollout, may_be_deploying, save_rollout
-from rollback_portal.sdk.capabilities.hosting import DependencyStatus, LiveRelease, ProcessStatus
+from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProcessStatus
 from rollback_portal.sdk.outcomes import sanitise_text
 
 MIN_OBSERVATION_INTERVAL = timedelta(seconds=5)  # a faster repeat is not a second observation
@@ -75,9 +75,9 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     had_problem = bool(locked_env.live_problem or locked_env.live_transition) or locked_env.is_waiting_to_start
     previous_status = get_host_status(locked_env)
     report = _attribute_outage(locked_env, report)
-    had_failing_store = locked_env.host_state.has_failing_store
+    had_failing_store = bool(locked_env.host_state.store_problems)
     _store_host_report(locked_env, report)
-    if had_failing_store or locked_env.host_state.has_failing_store:
+    if had_failing_store or locked_env.host_state.store_problems:
         record_data_stores(locked_env)
     if report.problem or report.live is None:
         if locked_env.is_waiting_to_start:  # its deadline still applies
@@ -97,7 +97,8 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     _sync_pin(locked_env, report)
     _discover_blocked_releases(locked_env, report)
     record_blocked_deployment(locked_env, report)
-    record_store_recovery(locked_env, report.fetched_at)
+    if had_failing_store:
+        record_store_recovery(locked_env, report.fetched_at)
     record_processes(locked_env)
     record_host_change(locked_env, previous_status)
     return locked_env
@@ -272,7 +273,7 @@ def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
         return False
     if report.pinned or environment.open_pins:  # a rollback is blocking new releases
         return False
-    if report.live.waiting_reason or environment.waiting_since or environment.host_state.has_failing_store:
+    if report.live.waiting_reason or environment.waiting_since or environment.host_state.store_problems:
         return False
     if any(process.is_crashing for process in report.live.processes or ()):  # its condition is seen again
         return False
@@ -462,23 +463,10 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
     if live.dependencies is not None:
         failing_first = sorted(live.dependencies, key=lambda dependency: (not dependency.problem, dependency.name))
         set_fields["dependencies"] = [
-            _serialize_dependency(dependency, stored_report, report.fetched_at)
+            {"name": sanitise_text(dependency.name), "problem": sanitise_text(dependency.problem)}
             for dependency in failing_first[:MAX_STORED_PROCESSES]
         ]
     return add_recent_restarts({**always_stored, **set_fields}, stored_report)
-
-
-def _serialize_dependency(
-    dependency: DependencyStatus, stored_report: Mapping[str, Any], at: datetime
-) -> dict[str, str]:
-    """Return a data store's status, with when its latest outage began ("failed_at") and ended ("recovered_at")."""
-    name, problem = sanitise_text(dependency.name), sanitise_text(dependency.problem)
-    stored = {store["name"]: store for store in stored_report.get("dependencies", ())}.get(name, {})
-    was_failing = "failed_at" in stored and "recovered_at" not in stored
-    if problem:
-        return {"name": name, "problem": problem, "failed_at": stored["failed_at"] if was_failing else at.isoformat()}
-    recovery = {"recovered_at": at.isoformat()} if was_failing else {}
-    return {**stored, "name": name, "problem": "", **recovery}
 
 
 def _serialize_processes(processes: Sequence[ProcessStatus]) -> dict[str, object]:

@@ -12,6 +12,7 @@ from django.utils import timezone
 from apps.core.clock import is_recent
 from apps.deployments import events
 from apps.deployments.models import HOST_EVENT_KEY, Environment
+from apps.health.conditions import STORE_PREFIX
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_HOST_EVENT_INTERVAL = timedelta(minutes=4)
@@ -49,8 +50,8 @@ def record_host_change(environment: Environment, previous_status: HostStatus) ->
 
 def record_store_recovery(environment: Environment, reported_at: datetime) -> None:
     """Record that this report ended a data store's outage. It is not deferred, as pages blame the store until then."""
-    recovered = [store for store in environment.host_state.data_stores if store.recovered_at == reported_at]
-    if any(store.failed_at and reported_at - store.failed_at >= MIN_STORE_OUTAGE for store in recovered):
+    recovered = environment.conditions.filter(subject__startswith=STORE_PREFIX, until=reported_at)
+    if recovered.filter(since__lte=reported_at - MIN_STORE_OUTAGE).exists():
         record_event(events.HOST_STATUS_CHANGED, environment, by=SYSTEM, environment=str(environment))
 
 

@@ -12,9 +12,7 @@ from apps.notifications.models import Notification
 from apps.releases import dependencies
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.configuration import record_configuration_change
-from apps.releases.tracking.live_sync import _serialize_dependency
 from apps.releases.verification import began_during_outage
-from rollback_portal.sdk.capabilities.hosting import DependencyStatus
 from tests.detection.support.messages import queue_messages
 from tests.detection.support.outages import INTERVAL, store_rounds
 from tests.incidents.factories import IncidentFactory
@@ -30,7 +28,7 @@ class DataStore:
         self.problem = ""
 
     def publish(self):
-        store = _serialize_dependency(DependencyStatus("db", self.problem), self.report, self.team.now)
+        store = {"name": "db", "problem": self.problem}
         self.report = {"at": self.team.now.isoformat(), "dependencies": [store]}
         self.team.configure(host_report=self.report)
         record_stored_facts(self.team.environment)
