@@ -15,11 +15,13 @@ from apps.health.models import ReleaseObservation, VerificationSample
 from apps.readiness import checking
 from apps.readiness.checks import schema
 from apps.readiness.context import CheckContext
+from apps.releases.dependencies import list_failures
 from rollback_portal.sdk import ProviderError
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY, list_breaking_names
 from tests.deployments.factories import DeploymentFactory
 from tests.support.clients import make_api_client, sign_in
+from tests.support.conditions import reopen_as_at_upgrade
 
 
 @pytest.fixture
@@ -131,6 +133,17 @@ def test_outage_is_dated_and_outlasts_a_read_that_could_not_be_made(shop, postgr
     assert not source.is_unreachable
     outages = shop.environment.conditions.filter(kind="dependency").order_by("until")
     assert [(outage.since, outage.has_recovered) for outage in outages] == [(since, False), (since, True)]
+
+
+def test_outage_outlasts_an_upgrade_but_not_the_removal_of_its_database(shop, postgres):
+    shop.release("v1")
+    postgres.disconnect()
+    shop.read()
+    reopen_as_at_upgrade()
+    now = timezone.now()
+    assert [outage.ended_at for outage in list_failures(shop.environment, now, now)] == [None]
+    shop.environment.connections.filter(connection=SchemaSource.objects.get().connection_id).delete()
+    assert list_failures(shop.environment, now, now) == []
 
 
 def test_lock_timeout_is_not_an_outage(shop, postgres, monkeypatch):

@@ -35,7 +35,7 @@ from tests.health.support.evidence import (
 )
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
-from tests.support.conditions import store_alert
+from tests.support.conditions import record_stored_facts, store_alert
 
 pytestmark = pytest.mark.core
 
@@ -234,6 +234,7 @@ def test_latency_that_did_not_fail_the_release_is_not_reported(environment):
     record_rounds(environment, "...", latency_ms=150)
     fail_verification(environment, path="/login", latency_ms=150)
     ReleaseObservation.objects.update(symptoms=[{"source": HOST_SOURCE, "path": "", "kind": "other"}])
+    record_stored_facts()
     assert get_health(environment).text == "v1 failed verification"
 
 

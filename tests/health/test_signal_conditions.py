@@ -1,10 +1,8 @@
 """When the conditions of releases, dependencies, alerts and reports open and end, and how an upgrade opens them."""
 
 from datetime import timedelta
-from importlib import import_module
 
 import pytest
-from django.db import connection
 from django.utils import timezone
 
 from apps.deployments.models import Dependency, Environment
@@ -30,10 +28,9 @@ from tests.detection.support.alerts import create_rule, receive_alert
 from tests.health.support.evidence import deploy, fail_verification, record_rounds, record_smoke_test
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
+from tests.support.conditions import reopen_as_at_upgrade
 
 pytestmark = pytest.mark.core
-
-migration = import_module("apps.health.migrations.0016_open_signal_conditions")
 
 
 @pytest.fixture
@@ -62,7 +59,7 @@ def test_failed_verification_names_its_path_and_outlasts_another_attempt(environ
     fail_verification(environment, ago=20, path="/feeds", failures=30)
     first = find_first_live_failure(Environment.objects.get())
     verify_again(environment.live, by=SYSTEM)
-    assert describe(environment, "verification") == ["v1 failed verification: errors on `/feeds`."]
+    assert describe(environment, "verification") == ["v1 failed verification, with 30% errors on `/feeds`."]
     fail_verification(environment)
     assert find_first_live_failure(Environment.objects.get()).event_id == first.event_id
     assert describe(environment, "verification", days=1) == []
@@ -104,7 +101,7 @@ def test_upstream_failures_take_the_same_queries_for_more_environments(environme
     dependents = [create_production_environment(environment.organisation, f"app-{index}") for index in range(3)]
     for dependent in dependents:
         Dependency.objects.create(
-            organisatiinternal_service=upstream.organisation, service=dependent.service, on=upstream.service
+            organisation=upstream.organisation, service=dependent.service, internal_service=upstream.service
         )
     IncidentFactory(environment=upstream)
     now = timezone.now()
@@ -175,10 +172,7 @@ def migrate():
         return {(row.kind, row.subject, row.live_period_id, describe_condition(row)) for row in rows}
 
     written = summarise()
-    Condition.objects.all().delete()
-    with connection.cursor() as cursor:
-        for statement in migration.STATEMENTS:
-            cursor.execute(statement)
+    reopen_as_at_upgrade()
     return written, summarise()
 
 

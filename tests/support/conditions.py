@@ -1,6 +1,8 @@
 """Runs the writers of conditions after a test has stored their facts directly."""
 
-from django.db import transaction
+from importlib import import_module
+
+from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.deployments import events
@@ -8,6 +10,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import get_deployment_names
 from apps.detection.alerts.alert_conditions import record_alerts
 from apps.detection.models import Alert
+from apps.health.models import Condition
 from apps.releases.tracking.conditions import record_data_stores, record_live_release
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -36,3 +39,11 @@ def store_alert(**fields):
     alert = Alert.objects.create(**fields)
     record_alerts(alert.connection, timezone.now())
     return alert
+
+
+def reopen_as_at_upgrade():
+    """Replace all conditions with those that the migration opens from the stored facts."""
+    Condition.objects.all().delete()
+    with connection.cursor() as cursor:
+        for statement in import_module("apps.health.migrations.0016_open_signal_conditions").STATEMENTS:
+            cursor.execute(statement.replace("s.*,", "s.*, NULL::timestamptz AS recovered_at,"))  # a dropped column

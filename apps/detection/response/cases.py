@@ -84,7 +84,7 @@ class Case(ABC):
 class VerificationCase(Case):
     @property
     def description(self) -> str:
-        return f"{self.problem.title}. {self.problem.figures}"
+        return f"{self.problem.title}."  # the timeline already has the figures, in the verdict
 
     def find_involved_people(self) -> dict[str, str]:
         return conflict_of_interest.find_involved_in_verification(self.watch)

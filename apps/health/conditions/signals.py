@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Self
 
 from django.utils.text import capfirst
 
 from apps.health.models import Condition, ConditionKind
+from apps.health.signals import format_percent
 from rollback_portal.stored_json import parse_stored
 from rollback_portal.text import format_count, join_names, pluralise
 
@@ -27,7 +28,7 @@ class Figures:
 class VerificationFigures(Figures):
     """The live release's failed verdict. Without an `event_id`, it failed when it was live before.
 
-    `failing` and `slow` name the paths or connections in which verification found errors or a high latency.
+    `error_percents` and `slow` name the paths or connections in which verification found errors or a high latency.
     """
 
     deployment_id: str
@@ -35,8 +36,9 @@ class VerificationFigures(Figures):
     event_id: str = ""
     is_smoke_test: bool = False
     is_configuration_change: bool = False
-    failing: Sequence[str] = ()
+    error_percents: Mapping[str, float] = field(default_factory=dict)
     slow: Sequence[str] = ()
+    has_broken_assets: bool = False
 
 
 @dataclass(frozen=True)
@@ -115,13 +117,13 @@ def _describe_verification(condition: Condition) -> str:
     figures = VerificationFigures.from_condition(condition)
     if not figures.event_id:
         return f"{figures.version} failed an earlier verification."
-    findings = [
-        f"{label} {join_names(names, limit=MAX_NAMED_SERIES)}"
-        for label, names in (("errors on", figures.failing), ("high latency on", figures.slow))
-        if names
-    ]
+    rates = [f"{format_percent(percent)} errors on {name}" for name, percent in figures.error_percents.items()]
+    findings = [*rates, *(f"high latency on {name}" for name in figures.slow)]
+    if figures.has_broken_assets:
+        findings.append("assets that did not load")
+    details = f", with {join_names(findings, limit=MAX_NAMED_SERIES)}" if findings else ""
     occasion = " after a configuration change" if figures.is_configuration_change else ""
-    return f"{figures.version} failed verification{occasion}{': ' if findings else ''}{'; '.join(findings)}."
+    return f"{figures.version} failed verification{occasion}{details}."
 
 
 def _describe_smoke_test(condition: Condition) -> str:

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from django.db.models import QuerySet
+from django.db.models import Exists, Q, QuerySet
 
 from apps.core.clock import database_now
 from apps.core.compiled_queries import compiled_query
@@ -46,12 +46,13 @@ def record_report(incident: Incident, previous_environment: Environment | None =
 
 
 def _is_reported(incident: Incident) -> bool:
-    incidents = Incident.objects.filter(pk=incident.pk, drill=None)
-    if incident.resolved_at or not incidents.exists():
+    if incident.resolved_at:
         return False
-    if incident.affected_environments.filter(environment=incident.environment_id, recovered_at__isnull=False).exists():
-        return False
-    return not incident.detected or incident.privacy_at_risk or incident.duplicates.filter(detected=False).exists()
+    marked_recovered = incident.affected_environments.filter(environment=incident.environment_id).exclude(
+        recovered_at=None
+    )
+    is_from_person = Q(detected=False) | Q(privacy_at_risk=True) | Q(duplicates__detected=False)
+    return Incident.objects.filter(is_from_person, ~Exists(marked_recovered), pk=incident.pk, drill=None).exists()
 
 
 def iter_dismissed(conditions: Sequence[Condition], now: datetime) -> Iterator[Lapse]:

@@ -38,11 +38,10 @@ MIN_SLOW_DURATION = timedelta(seconds=90)
 MAX_FINAL_GAP = timedelta(seconds=30)  # between a path's last sample and the end of the window
 LATE_DATA_SLACK = timedelta(seconds=20)
 MAX_MISSED_REQUESTS = 5  # a connection's gap may be idle time if no more requests were to be expected in it
-# A reason is shown to everyone who may see the release, but a provider's message is internal.
-SEE_SERVICE_PAGE = "Users with internal access see the details on the service page."
+# A reason is shown to everyone who may see the release, so it does not quote a provider's message.
 CONNECTION_PROBLEMS = {
-    SampleProblem.SOURCE_ERROR: f"Reading it failed. {SEE_SERVICE_PAGE}",
-    SampleProblem.INCOMPLETE: f"It lost data, for example because of a quota. {SEE_SERVICE_PAGE}",
+    SampleProblem.SOURCE_ERROR: "Reading it failed.",
+    SampleProblem.INCOMPLETE: "It lost data.",
     SampleProblem.UNCOUNTED_ERRORS: "Its error rate is above the threshold, but it states no request count.",
     SampleProblem.NO_DATA: "It had no data.",
     SampleProblem.TOO_EARLY: "Its data includes the time before the window.",
@@ -192,8 +191,8 @@ class Series:
         client_errors = sum(sample.client_errors for sample in self.measurements)
         may_reject_all_releases = self.baseline_errors is None and client_errors > self.errors.failures / 2
         if may_reject_all_releases and self.errors.percent > self.threshold_percent:
-            advice = "No earlier release is known to have accepted these requests, so check the URL."
-            return Finding(Status.IN_DOUBT, f"{self._describe_last_failure()} {advice}")
+            limit = "No earlier release is known to have accepted these requests."
+            return Finding(Status.IN_DOUBT, f"{self._describe_last_failure()} {limit}")
         if self._has_error_regression():
             return Finding(Status.FAILED, self._describe_last_failure(), kind=SymptomKind.ERRORS)
         if self.latency.outcome is Outcome.REGRESSION and self._is_slowdown_sustained():

@@ -46,7 +46,7 @@ def assess_assets(samples: Sequence[AssetSample], *, is_final: bool) -> Finding:
         )
     if not latest.faults:
         if intermittent := [asset for asset in _list_recent_faults(samples) if _is_sustained(samples, asset)]:
-            explanation = f"{describe_broken(intermittent)} in some checks. Check that every instance has the file."
+            explanation = f"{describe_broken(intermittent)} in some checks."
             return Finding(Status.IN_DOUBT, explanation, looks_faulty=True, may_resolve=True)
         remark = f"{describe_broken(latest.broken)}, which is a known problem." if latest.broken else ""
         return Finding(Status.NO_EVIDENCE, f"{latest.summary} {remark}".strip())

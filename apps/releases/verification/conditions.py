@@ -16,8 +16,15 @@ from apps.core.array_lookups import EqualsAny
 from apps.core.compiled_queries import compiled_query
 from apps.deployments import events
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
+from apps.health.assets import ASSETS_SOURCE
 from apps.health.conditions import Sighting, SmokeTestFigures, VerificationFigures, record_conditions
-from apps.health.models import SMOKE_TEST_SOURCE, ConditionKind, ReleaseObservation, SmokeTestState
+from apps.health.models import (
+    IS_SMOKE_TEST_FAILURE,
+    SMOKE_TEST_SOURCE,
+    ConditionKind,
+    ReleaseObservation,
+    SmokeTestState,
+)
 from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
 from apps.releases.targets.eligibility import find_marked_good_time
 from apps.releases.verification.smoke_history import load_standing_results
@@ -73,15 +80,16 @@ def _find_failure(live: Deployment) -> Sighting | None:
     first = min((event for event in failures if event.occurred_at >= cleared_at), key=is_smoke_test_failure)
     regressions = ReleaseObservation.objects.filter(live_period__deployment=live, found_regression=True)
     observation = (
-        regressions.exclude(started_at=None).filter(finished_at__gte=cleared_at).order_by("finished_at").last()
+        regressions.exclude(IS_SMOKE_TEST_FAILURE).filter(finished_at__gte=cleared_at).order_by("finished_at").last()
     )
     symptoms = list_symptoms(observation) if observation else []
     figures = replace(
         figures,
         event_id=str(first.pk),
         is_smoke_test=is_smoke_test_failure(first),
-        failing=[_name_series(symptom) for symptom in symptoms if symptom.kind is SymptomKind.ERRORS],
-        slow=[_name_series(symptom) for symptom in symptoms if symptom.kind is SymptomKind.LATENCY],
+        error_percents={_name_series(row): row.error_percent for row in symptoms if row.kind is SymptomKind.ERRORS},
+        slow=[_name_series(row) for row in symptoms if row.kind is SymptomKind.LATENCY],
+        has_broken_assets=any(row.source == ASSETS_SOURCE for row in symptoms),
     )
     return Sighting(str(first.pk), first.occurred_at, asdict(figures), seen_at=failed_at)
 

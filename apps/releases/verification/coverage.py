@@ -71,12 +71,6 @@ class Coverage:
             label = Truncator(label).chars(MAX_LENGTH_BEFORE_JOBS)
         return Truncator(f"{label}; {join_names(gaps)}" if gaps else label).chars(MAX_LABEL_LENGTH)
 
-    @property
-    def advice(self) -> str:
-        if not self.has_smoke_test:
-            return self.shell_warning
-        return "Background jobs are covered only if the smoke test runs one." if self.has_workers else ""
-
 
 def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[VerificationSample]) -> Coverage:
     """Count what passed. Paths that lead to the same page or return the same shell count once."""

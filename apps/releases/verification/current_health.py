@@ -45,7 +45,8 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
     for pk, conditions in list_open_conditions(by_id, now).items():
         for condition in conditions:
             if kind := WARNING_KINDS.get(condition.kind):
-                yield pk, HealthWarning(kind, describe_condition(condition).rstrip("."), condition.last_seen_at)
+                text = describe_condition(condition).replace("`", "").rstrip(".")
+                yield pk, HealthWarning(kind, text, condition.last_seen_at)
 
     suspects = _fetch_suspects(list(by_id), inline=should_inline(len(by_id)))
     for live in suspects:

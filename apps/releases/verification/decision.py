@@ -153,7 +153,7 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
         )
 
     if not assessments:
-        reason = f"No samples were taken in {elapsed}. Check that a worker is running."
+        reason = f"No samples were taken in {elapsed}."
         return Verdict(VerificationState.INCONCLUSIVE, reason)
     details = _describe(assessments, explained=set(Status))
     # One passing source of samples is enough, unless another casts doubt on the release.
@@ -173,7 +173,7 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
     coverage = measure_coverage(assessments, evidence.samples)
     coverage = replace(coverage, has_smoke_test=evidence.has_passed_smoke_test, has_workers=evidence.has_workers)
-    scope = f"Coverage: {coverage.label}. {coverage.advice}".strip()
+    scope = f"Coverage: {coverage.label}. {'' if coverage.has_smoke_test else coverage.shell_warning}".strip()
     reason = f"No regression found in {elapsed}. {scope} {details}"
     # Another source is no substitute for a path that only needs more requests.
     paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
@@ -185,7 +185,7 @@ def _describe_earlier_incident(incidents: IncidentContext, assessments: Sequence
     failing = {symptom.path for symptom in symptoms if symptom.path and symptom.kind is SymptomKind.ERRORS}
     if broken := sorted(failing & incidents.previously_passing_paths):
         return f"An incident was already open, but {', '.join(broken)} worked until this release went live."
-    return "An incident began before this release, so the release may not be the cause."
+    return "An incident began before this release."
 
 
 def _build_dependency_verdict(
@@ -193,13 +193,10 @@ def _build_dependency_verdict(
 ) -> Verdict:
     """Return an inconclusive verdict. It counts against the release only if a data store has failed under it twice."""
     is_suspect = dependencies.may_be_cause and dependencies.is_repeat
-    if is_suspect:
-        explanation = "This happened in an earlier observation too, so the release may be the cause."
-    else:
-        explanation = "The release cannot be judged until its dependencies are healthy."
+    repeat = " This happened in an earlier observation too." if is_suspect else ""
     return Verdict(
         VerificationState.INCONCLUSIVE,
-        f"{dependencies.description} {explanation} {_describe(assessments, explained={Status.FAILED})}".strip(),
+        f"{dependencies.description}{repeat} {_describe(assessments, explained={Status.FAILED})}".strip(),
         looks_faulty=is_suspect or _looks_faulty(assessments),
         may_have_other_cause=not is_suspect,
         found_regression=found_regression,

@@ -11,12 +11,6 @@ from apps.health.models import SmokeTest, SmokeTestState
 from apps.health.smoke_tests import describe_test
 from apps.releases.verification.decision import Verdict
 
-RERUN_ADVICE = "Run the test again to replace this result."
-INHERITED_ADVICE = (
-    "A failure on another deployment of the same release still stands. "
-    "Run the test again while the release is live, or mark it as known good."
-)
-
 
 def apply_smoke_tests(
     verdict: Verdict, deployment: Deployment, results: Collection[SmokeTest], now: datetime, *, is_running: bool
@@ -25,15 +19,13 @@ def apply_smoke_tests(
     if not results:
         return verdict
     summary = " ".join(describe_test(test, deployment.version, now) for test in results)
-    is_inherited = find_inherited_failure(deployment, results) is not None
-    if is_inherited:
-        summary = f"{summary} {INHERITED_ADVICE}"
+    if find_inherited_failure(deployment, results):
+        summary += " The failure was on another deployment of this release."
     if verdict.state == VerificationState.VERIFIED:
         if is_running:
             return Verdict(VerificationState.PENDING, "Waiting for the smoke test to end.")
         if any(test.state != SmokeTestState.PASSED for test in results):
-            reason = summary if is_inherited else f"{summary} {RERUN_ADVICE}"
-            return Verdict(VerificationState.INCONCLUSIVE, f"{reason} The portal's own checks found no regression.")
+            return Verdict(VerificationState.INCONCLUSIVE, f"{summary} The portal's own checks found no regression.")
     return replace(verdict, reason=f"{verdict.reason} {summary}")
 
 

@@ -29,7 +29,6 @@ from apps.releases.verification import interference, observations, verdict_stora
 from apps.releases.verification.baseline import is_faulty
 from apps.releases.verification.conditions import record_release_conditions
 from apps.releases.verification.decision import Verdict
-from apps.releases.verification.smoke_assessment import RERUN_ADVICE
 from apps.releases.verification.smoke_history import list_release_tests, load_standing_results, select_standing_results
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -106,9 +105,9 @@ def finish_smoke_test(
     record_event(events.SMOKE_TEST_FINISHED, deployment, details, by=by, **get_deployment_names(deployment))
 
     if test.is_regression:
-        _fail_release(test, f"{summary} {RERUN_ADVICE}", now)
+        _fail_release(test, summary, now)
     elif test.counts_against_release:
-        _doubt_release(period, f"{summary} {RERUN_ADVICE}", now)
+        _doubt_release(period, summary, now)
     elif test.state == SmokeTestState.PASSED:
         _apply_pass(test, now, by=by, previous=previous)
     record_release_conditions(environment, now)

@@ -35,7 +35,7 @@ def test_mistyped_url_does_not_fail_the_release(team, verified_release, setting)
 
     verdict = team.run(release, 150)
     assert verdict.state == "inconclusive"
-    assert "check the URL" in verdict.reason
+    assert "No earlier release is known to have accepted" in verdict.reason
 
 
 def test_other_settings_keep_the_window_and_the_baseline(team, verified_release):

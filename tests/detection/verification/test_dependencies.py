@@ -24,13 +24,12 @@ class DataStore:
 
     def __init__(self, team):
         self.team = team
-        self.report = {}
         self.problem = ""
 
     def publish(self):
         store = {"name": "db", "problem": self.problem}
-        self.report = {"at": self.team.now.isoformat(), "dependencies": [store]}
-        self.team.configure(host_report=self.report)
+        report = {"at": self.team.now.isoformat(), "dependencies": [store]}
+        self.team.configure(host_report=report)
         record_stored_facts(self.team.environment)
 
     def set(self, problem, *, status):
@@ -168,7 +167,7 @@ def test_release_is_not_blamed_for_a_failure_that_may_have_outlasted_the_outage(
 
 def test_release_is_not_blamed_after_a_pause_in_an_unexplained_outage(team, store):
     release = deploy_after_outage(team, store)
-    store.report = {}
+    team.environment.conditions.filter(kind="dependency").delete()
     team.site.status = 500
 
     assert team.run(release).state == "inconclusive"

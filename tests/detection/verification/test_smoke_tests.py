@@ -59,7 +59,7 @@ def test_coverage_says_that_background_jobs_are_not_checked(team):
     report(team, release, 0)
 
     assert release.verification.coverage == "1 path and smoke test; background jobs not checked directly"
-    assert "only if the smoke test runs one" in release.verification.reason
+    assert "background jobs not checked directly" in release.verification.reason
 
 
 def test_pass_after_the_verdict_only_adds_to_the_coverage(team, verified_release):

@@ -265,7 +265,7 @@ def test_outage_after_the_target_was_verified_is_not_the_rollbacks_fault(run, wa
 
 
 @pytest.mark.parametrize(
-    ("failing", "text"), [(["/cart"], "may not be the cause"), (["/", "/cart"], "but / worked until this release")]
+    ("failing", "text"), [(["/cart"], "began before this release"), (["/", "/cart"], "but / worked until this release")]
 )
 def test_verification_of_the_target_names_the_paths_that_it_broke(run, failing, text):
     store_rounds(run, -120, 0, FAULTY)
