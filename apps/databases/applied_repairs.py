@@ -41,6 +41,10 @@ class AppliedRepair:
             frozenset(map(UUID, record["newer_snapshot_ids"])),
         )
 
+    def is_obsolete_in(self, snapshot_id: UUID | None) -> bool:
+        """Return whether the snapshot is the target's own. Earlier versions recorded a restore as a repair."""
+        return isinstance(self.repair, ColumnRepair) and snapshot_id in self.target_snapshot_ids
+
     def as_json(self) -> dict[str, object]:
         return {
             "column" if isinstance(self.repair, ColumnRepair) else "history": asdict(self.repair),

@@ -96,7 +96,7 @@ class Database:
     def applied_repairs(self) -> list[AppliedRepair]:
         """The repairs that were in effect at the last read."""
         records = self.source.applied_repairs if self.source and self.snapshot_id else []
-        return [AppliedRepair.from_json(record) for record in records]
+        return [row for row in map(AppliedRepair.from_json, records) if not row.is_obsolete_in(self.snapshot_id)]
 
     @property
     def error(self) -> str:
