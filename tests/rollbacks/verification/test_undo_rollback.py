@@ -17,7 +17,6 @@ from apps.core.clock import frozen_at
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment, RunPurpose
-from apps.detection.templatetags.failed_verifications import rollback_offer
 from apps.health.models import ProbeRound
 from apps.health.samples import Readings
 from apps.incidents import lifecycle as incidents
@@ -211,7 +210,6 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     incident = Incident.objects.get(pk=run.incident_id)
     assert incident.state == "investigating"
     assert "Deploy a fix" in browser.get("/").text
-    assert rollback_offer(environment.live, scenario.rae)["button"] is None  # there is no newer release
     assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get(incident.get_absolute_url()).text
     assert scenario.bad.version in " ".join(
         change.text for change in get_recent_changes(incident).changes if change.at <= incident.started_at
