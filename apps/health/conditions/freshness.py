@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from apps.core.clock import is_recent
 from apps.deployments.models import Environment
@@ -11,6 +11,8 @@ from apps.health.conditions.figures import ProcessFigures
 from apps.health.conditions.rounds import ROUND_KINDS
 from apps.health.models import Condition, ConditionKind
 from apps.health.samples import is_stale
+
+MAX_READING_AGE = timedelta(minutes=2)  # of a trigger, which is read every 30 seconds
 
 
 def is_current(condition: Condition, environment: Environment, now: datetime) -> bool:
@@ -25,6 +27,8 @@ def is_current(condition: Condition, environment: Environment, now: datetime) ->
     if condition.kind == ConditionKind.PROCESS:
         is_crashing = ProcessFigures.from_condition(condition).is_crashing
         return is_crashing and not is_replaced and is_recent(seen_at, now, MAX_HOST_REPORT_AGE)
+    if condition.kind == ConditionKind.TRIGGER:
+        return is_recent(seen_at, now, MAX_READING_AGE)
     if condition.kind == ConditionKind.CHECKS and is_replaced:
         return False
     return condition.kind not in ROUND_KINDS or not is_stale(environment, seen_at, now)

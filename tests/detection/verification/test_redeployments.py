@@ -11,7 +11,6 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_good
 from apps.releases.targets import get_eligibility
 from apps.releases.verification import compare_smoke_tests
-from apps.releases.verification.smoke_assessment import INHERITED_ADVICE
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.smoke_tests import report
 from tests.incidents.factories import IncidentFactory
@@ -87,11 +86,11 @@ def test_failure_stands_when_the_release_is_deployed_again(team, verified_releas
     assert again != failed
     assert (verification.state, get_status(again)) == ("inconclusive", "verification_failed")
     assert "failed on v2 and passed on v1" in verification.reason
-    assert INHERITED_ADVICE in verification.reason
+    assert "on another deployment of this release" in verification.reason
     assert [row.has_failure for row in compare_smoke_tests(again, None)] == [True]
     requirement = ask_gate(team)
     assert requirement.state == "failed"
-    assert INHERITED_ADVICE in requirement.reason
+    assert "on another deployment of this release" in requirement.reason
     team.environment.refresh_from_db()
     assert find_live_failure(team.environment) is None  # so it starts no automatic rollback
     assert find_next_target(team) == verified_release
@@ -127,7 +126,7 @@ def test_without_a_public_url_the_failure_stands_until_a_pass(team, failed):
     team.configure(public_url="")
     again = deploy(team)
 
-    assert INHERITED_ADVICE in team.run(again, 15).reason
+    assert "on another deployment of this release" in team.run(again, 15).reason
     assert report(team, again, 0) == "unverified"
 
 
@@ -200,7 +199,7 @@ def test_restored_deployment_is_not_verified_until_the_test_passes(team, passed)
 
     verification = team.run(passed)
     assert verification.state == "inconclusive"
-    assert INHERITED_ADVICE in verification.reason
+    assert "on another deployment of this release" in verification.reason
     report(team, passed, 0)
     assert team.run(passed).state == "verified"
     assert ask_gate(team).state == "verified"
