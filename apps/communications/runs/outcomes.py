@@ -41,6 +41,7 @@ def send_outcome(
     deduplication_key: str,
     kind: NotificationKind,
     link_url: str,
+    state_text: str = "",
 ) -> None:
     """Notify the runs' requester, the commander, and everyone who knows of the incident or the failure."""
     incident = runs[0].incident.merged_into or runs[0].incident
@@ -56,6 +57,7 @@ def send_outcome(
         deduplication_key=deduplication_key,
         kind=kind,
         link_url=link_url,
+        state_text=state_text,
     )
 
 
@@ -144,6 +146,7 @@ def send_quietly(
     deduplication_key: str,
     kind: NotificationKind,
     link_url: str,
+    state_text: str = "",
 ) -> None:
     """Queue an email, a push notification and a direct message for each active person who may see one of `scopes`."""
     visibilities = {person: get_internal_visibility(person) for person in people if person.active}
@@ -161,6 +164,7 @@ def send_quietly(
         kind=kind,
         scopes=scopes,
         incident=incident,
+        state_text=state_text,
     )
     send_direct_messages(
         channels,
@@ -169,4 +173,5 @@ def send_quietly(
         kind=kind,
         scopes=scopes,
         incident=incident,
+        state_text=state_text,
     )

@@ -13,9 +13,11 @@ from apps.communications.direct_messages import post_and_mention
 from apps.communications.runs.message_history import get_outcome_key, get_sent_outcomes
 from apps.communications.runs.outcomes import send_outcome
 from apps.communications.runs.run_messages import format_ended_message, format_ended_subject, format_started_message
+from apps.core.clock import database_now
 from apps.deployments.models import NOTIFICATION_ROLES
 from apps.notifications.kinds import NotificationKind
 from apps.notifications.scoped_channels import list_run_connections
+from apps.paging.state_text import describe_state
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import expect_outcome
@@ -55,8 +57,10 @@ def send_run_outcome(run: Rollback) -> bool:
     """Notify people once the run has ended and been assessed, or has made things worse. Return True if sent now."""
     if not (run.finished_at or run.is_still_worse) or get_sent_outcomes(run).exists() or expect_outcome(run):
         return False
-    run.refresh_from_db(fields=["stored_outcome"])  # it may have been assessed just now
-    text = format_ended_message(run)
+    run.refresh_from_db(fields=["stored_outcome", "is_being_assessed"])  # it may have been assessed just now
+    state_text = describe_state(run.environment_id, database_now())
+    history = [line for line in format_ended_message(run).splitlines() if line not in state_text]
+    text = "\n".join([*history, "", state_text]).rstrip()
     send_outcome(
         [run],
         lambda visibility: text,
@@ -64,6 +68,7 @@ def send_run_outcome(run: Rollback) -> bool:
         deduplication_key=get_outcome_key(run.pk),
         kind=NotificationKind.RUN_OUTCOME,
         link_url=run.get_absolute_url(),
+        state_text=state_text,
     )
     return True
 

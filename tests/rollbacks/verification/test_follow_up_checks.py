@@ -153,9 +153,9 @@ def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Follow-up checks failed: The first half hour." in page
     assert f"/rollbacks/new/?incident={scenario.incident.pk}" in page
-    assert "View checks" in browser.get(scenario.incident.get_absolute_url()).content.decode()
+    assert "Follow-up checks failed" in browser.get(scenario.incident.get_absolute_url()).content.decode()
     lifecycle.resolve(scenario.incident, by=scenario.rae)  # resolving acknowledges the failure
-    assert "View checks" not in browser.get(scenario.incident.get_absolute_url()).content.decode()
+    assert "Follow-up checks failed" not in browser.get(scenario.incident.get_absolute_url()).content.decode()
 
 
 @pytest.mark.parametrize(("status", "first_mark"), [(503, "unknown"), (500, "failed")])

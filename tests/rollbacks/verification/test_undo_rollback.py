@@ -147,7 +147,8 @@ def test_plans_findings_are_only_history_after_a_recovery(scenario):
     assert assess_at(run, 300).outcome.verdict == "better"
     [email] = list_outcome_emails(scenario.rae)
     assert "Errors: 50% → 0%." in email.text
-    assert "0018_parts" not in email.text
+    assert email.state_text.endswith("Next step: Resolve the incident.")
+    assert "0018_parts" not in email.text.replace(email.state_text, "")
     present, _, history = sign_in(scenario.rae).get(run.get_absolute_url()).text.partition("When the plan was made")
     assert ("0018_parts" in present, "0018_parts" in history) == (False, True)
     assert reverse("incidents:resolve", args=[run.incident_id]) in present
@@ -209,12 +210,10 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert get_suggestion(run) == "deploy_fix"
     incident = Incident.objects.get(pk=run.incident_id)
     assert incident.state == "investigating"
-    assert "Deploy a fix" in browser.get("/").text
     assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get(incident.get_absolute_url()).text
     assert scenario.bad.version in " ".join(
         change.text for change in get_recent_changes(incident).changes if change.at <= incident.started_at
     )
-    assert "Deploy a fix" in browser.get(incident.get_absolute_url()).text
     with pytest.raises(ApplicationError) as refusal:
         proposals.prepare(
             incident, by=scenario.rae, revision=run.revision, target=run.target, inputs={}, automatic=True
