@@ -78,7 +78,7 @@ class ReadinessDecision(Schema):
     action: str = Field(description="`wait`, `tell` (a person must act), `propose`, `start` or `offer_undo`.")
     reason: str = Field(description="Why, such as `measuring_outcome`, `awaiting_approval` or `not_pre_approved`.")
     explanation: str = Field(description="The action, its reason and the advice at the time, in words.")
-    run_id: UUID | None = Field(description="The rollback to wait for, review or undo.")
+    run_id: UUID | None = Field(description="The run to open or undo, or the one that helped.")
     decided_at: datetime
 
 
@@ -93,9 +93,9 @@ class ReadinessTarget(Schema):
 class ReadinessNextStep(Schema):
     """What people are advised to do now. The portal's pages and messages give the same advice."""
 
-    advice: Advice = Field(description="`follow_suggestion` is anything but a rollback, such as turning off flags.")
+    advice: Advice = Field(description="`follow_suggestion`: turn off flags. `monitor`: resolve the incident.")
     title: str
-    explanation: str = Field(description="The advice, and what the portal does itself, in whole sentences.")
+    explanation: str = Field(description="The observation that justifies the step, and the step, in whole sentences.")
     run_id: UUID | None = Field(description="The rollback to wait for, review or undo.")
     target: ReadinessTarget | None
 
@@ -118,7 +118,8 @@ class ReadinessResponse(Schema):
         description="Null if no problem is known, if the decision is out of date, or without internal visibility."
     )
     next_step: ReadinessNextStep | None = Field(
-        description="Null if no problem is known, while archived, or without internal visibility."
+        description="Null without evidence for a step, even during a failure. Also null while archived, "
+        "or without internal visibility."
     )
     decision_status: DecisionStatus | None = Field(
         description="Whether `decision` is up to date. `overdue` means that no worker has evaluated the environment in "
@@ -194,20 +195,15 @@ def _build_response(request: Request, environment: Environment, *, forecasts_now
 
 
 def _build_next_step(diagnosis: Diagnosis) -> ReadinessNextStep | None:
-    recommendation = None if diagnosis.environment.archived_at else diagnosis.recommendation
-    if recommendation is None:
+    step = diagnosis.report.next_step
+    if step is None:
         return None
     target = None
-    if recommendation.target:
-        assert diagnosis.choice.recommended is not None
-        deployment, risk = recommendation.target.deployment, diagnosis.choice.recommended.risk
+    if step.advice in (Advice.ROLL_BACK, Advice.RESTORE_CONFIGURATION) and (rollback := diagnosis.choice.recommended):
+        deployment, risk = rollback.target.deployment, rollback.risk
         target = ReadinessTarget(id=deployment.pk, version=deployment.version, risk=risk.message if risk else "")
     return ReadinessNextStep(
-        advice=recommendation.advice,
-        title=recommendation.title,
-        explanation=diagnosis.next_step,
-        run_id=recommendation.run_id,
-        target=target,
+        advice=step.advice, title=step.title, explanation=step.text, run_id=step.run_id, target=target
     )
 
 

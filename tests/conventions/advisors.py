@@ -42,17 +42,15 @@ OUTCOME_VERDICT_MODULES = {
     "apps/rollbacks/outcomes/regression_comparison.py": "measures it by verification",
     "apps/rollbacks/outcomes/effectiveness.py": "stores it",
     "apps/rollbacks/api/schemas/outcomes.py": "returns the stored outcome",
-    "apps/rollbacks/planning/recent_changes.py": "asks about a past run, whose target may have been replaced",
+    "apps/rollbacks/planning/cautions.py": "asks about a past run, whose target may have been replaced",
     "apps/rollbacks/planning/schema_obstacles.py": "asks about a past run, which may have been undone",
     "apps/communications/runs/follow_up_alerts.py": "a message describes its own event",
     "apps/postmortems/setbacks.py": "lists the events of past runs",
 }
-SUGGESTED_ACTION_MODULES = {
-    "apps/rollbacks/planning/recent_changes.py": "makes the suggestion",
+CONCERN_MODULES = {
+    "apps/rollbacks/planning/cautions.py": "finds the caution",
+    "apps/rollbacks/planning/recent_changes.py": "adds the one for a release that was replaced",
     "apps/rollbacks/planning/target_choice.py": "offers no older code for a faulty configuration",
-    "apps/rollbacks/outcomes/run_changes.py": "adds the portal's own changes",
-    "apps/rollbacks/diagnosis/rules.py": "recommend()",
-    "apps/rollbacks/diagnosis/diagnosis.py": "names the action that a plan stores",
 }
 KEY_PARSING_MODULES = {
     **dict.fromkeys(
@@ -84,8 +82,8 @@ def find_outcome_verdicts(tree):
     return _find_uses(tree, "OutcomeVerdict", "DID_NOT_HELP")
 
 
-def find_suggested_actions(tree):
-    return _find_uses(tree, "SuggestedAction")
+def find_concerns(tree):
+    return _find_uses(tree, "Concern")
 
 
 def find_key_parsing(tree):

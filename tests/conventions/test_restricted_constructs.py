@@ -246,7 +246,7 @@ RESTRICTIONS = [
     pytest.param(advisors.find_target_selections, advisors.TARGET_SELECTOR_MODULES, id="target selectors"),
     pytest.param(advisors.find_breach_reads, advisors.BREACH_MODULES, id="breaches"),
     pytest.param(advisors.find_outcome_verdicts, advisors.OUTCOME_VERDICT_MODULES, id="outcome verdicts"),
-    pytest.param(advisors.find_suggested_actions, advisors.SUGGESTED_ACTION_MODULES, id="suggested actions"),
+    pytest.param(advisors.find_concerns, advisors.CONCERN_MODULES, id="concerns"),
     pytest.param(advisors.find_key_parsing, advisors.KEY_PARSING_MODULES, id="deduplication keys"),
 ]
 

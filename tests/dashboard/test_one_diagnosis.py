@@ -10,14 +10,11 @@ from django.urls import reverse
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
 from apps.deployments.models import Deployment
 from apps.detection import events
-from apps.detection.response import FailureReport, next_steps
-from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.releases.marking import mark_good
 from apps.releases.targets import store_mismatches
 from apps.rollbacks.diagnosis import Diagnosis
 from apps.rollbacks.models import Rollback
-from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.client.support.command_line import run_cli
 from tests.databases.conftest import DROP_NOTE, allow_loopback, postgres, scratch_connection
@@ -27,7 +24,7 @@ from tests.detection.support.automatic_rollback import poll_watch_now, pre_appro
 from tests.detection.support.failed_verification import add_scoped_person, fail
 from tests.detection.support.other_causes import database, trigger
 from tests.detection.support.response import respond
-from tests.health.support.evidence import fail_verification
+from tests.health.support.evidence import fail_verification, record_rounds
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import get_deployment_id
 from tests.support.clients import make_api_client, sign_in
@@ -61,22 +58,13 @@ def read_next_step(person):
     return make_api_client(person).get(READINESS_URL).json()["next_step"]
 
 
-def read_report():
-    return FailureReport.parse(Event.objects.filter(kind=events.FAILURE_REPORTED.name).latest("seq").details)
-
-
-def assert_all_advise(scenario, run_cli, title, panel_title=""):
+def assert_all_advise(scenario, run_cli, title):
     browser, incident = sign_in(scenario.rae), Incident.objects.active().get()
-    assert browser.get(incident.get_absolute_url()).context["situation"].panel.decision.header.title == (
-        panel_title or title
-    )
-    readiness = make_api_client(scenario.rae).get(READINESS_URL).json()
-    explanation = readiness["next_step"]["explanation"]
-    assert (readiness["next_step"]["title"], readiness["next_step"]["target"]) == (title, None)
-    assert readiness["decision"]["explanation"] == read_report().next_step == explanation
-    assert f"Next step: {explanation}" in run_cli(scenario.rae, "readiness")[1]
-    for url in ("/", SERVICE_URL):
-        assert title in browser.get(url).text, url
+    assert browser.get(incident.get_absolute_url()).context["situation"].panel.decision.header.title == title
+    step = read_next_step(scenario.rae)
+    assert (step["title"], step["target"]) == (title, None)
+    assert f"Next step: {step['explanation']}" in run_cli(scenario.rae, "readiness")[1]
+    assert title in browser.get(SERVICE_URL).text
 
 
 @pytest.mark.core
@@ -86,10 +74,9 @@ def test_flag_only_release_gets_one_answer_and_no_automatic_rollback(calm_scenar
     poll_watch_now(watch)
 
     assert not Rollback.objects.exists()
-    assert_all_advise(calm_scenario, run_cli, "Turn off the flags", "Turn off new-uploader on portal production")
-    assert "new-uploader" in read_report().next_step
+    assert_all_advise(calm_scenario, run_cli, "Turn off new-uploader")
     monitor = make_api_client(calm_scenario.rae).get("/api/v1/monitors").json()["items"][0]
-    assert monitor["start_blocker"].endswith("is unlikely to help.")
+    assert monitor["start_blocker"].endswith("added new-uploader, and no code.")
 
 
 def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_declared(calm_scenario, flag_release):
@@ -107,10 +94,7 @@ def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_decl
     incident = IncidentFactory(environment=calm_scenario.environment)
     panel = browser.get(incident.get_absolute_url()).context["situation"].panel.decision
     assert "playbook=feature-off" in panel.primary.url
-    assert ([action.label for action in panel.secondary], panel.changes.facets.code.text) == (
-        ["Roll back"],
-        "No change",
-    )
+    assert [action.label for action in panel.secondary] == ["Roll back"]
 
 
 def test_rollback_to_a_target_that_does_not_fit_is_offered_but_never_primary(calm_scenario):
@@ -122,8 +106,8 @@ def test_rollback_to_a_target_that_does_not_fit_is_offered_but_never_primary(cal
     respond()
     incident, browser = IncidentFactory(environment=environment), sign_in(calm_scenario.rae)
 
-    assert read_next_step(calm_scenario.rae)["advice"] == "review_risks"
-    assert risk in read_report().next_step
+    assert read_next_step(calm_scenario.rae)["advice"] == "deploy_fix"
+    assert risk in read_next_step(calm_scenario.rae)["explanation"]
     failure_url = reverse("detection:failed_verification", args=[calm_scenario.bad.pk])
     for url in (SERVICE_URL, failure_url, incident.get_absolute_url()):
         page = browser.get(url).text
@@ -140,7 +124,7 @@ def test_breaking_migration_after_go_live_gets_one_answer_and_no_proposal(calm_s
     database.migrate(DROP_NOTE)
 
     assert trigger(calm_scenario, watch) is None
-    assert_all_advise(calm_scenario, run_cli, "Repair the schema")
+    assert_all_advise(calm_scenario, run_cli, "Deploy a fix")
 
 
 @pytest.mark.core
@@ -151,21 +135,19 @@ def test_faulty_code_gets_a_rollback_and_a_healthy_environment_no_advice(calm_sc
     next_step = read_next_step(calm_scenario.rae)  # before the loop has run
 
     assert (next_step["advice"], next_step["target"]["id"]) == ("roll_back", str(calm_scenario.good.pk))
-    assert next_step["explanation"].startswith("v2.31.0 failed verification.")
+    assert next_step["explanation"].startswith("v2.31.0 failed verification")
     assert f"Target: {calm_scenario.good.version}" in run_cli(calm_scenario.rae, "readiness")[1]
     assert read_next_step(add_scoped_person(calm_scenario.environment, [SEE, REGISTER_DEPLOYMENTS])) is None
 
 
 def test_failure_is_reported_even_if_it_cannot_be_diagnosed(calm_scenario, monkeypatch):
-    logged = []
-    monkeypatch.setattr(Diagnosis, "recommendation", property(lambda self: 1 / 0))
-    monkeypatch.setattr(next_steps.logger, "exception", lambda *arguments: logged.append(arguments))
+    monkeypatch.setattr(Diagnosis, "report", property(lambda self: 1 / 0))
+    monkeypatch.setattr("logging.Logger.exception", lambda *arguments: None)
     fail(calm_scenario.bad)
 
     respond()
 
-    assert read_report().next_step == "No rollback starts automatically. There is no pre-approval."
-    assert logged
+    assert Event.objects.filter(kind=events.FAILURE_REPORTED.name).exists()
 
 
 def test_verdict_that_a_person_has_overruled_prompts_no_rollback(calm_scenario):
@@ -176,7 +158,7 @@ def test_verdict_that_a_person_has_overruled_prompts_no_rollback(calm_scenario):
 
     assert read_next_step(calm_scenario.rae) is None
     page = sign_in(calm_scenario.rae).get(reverse("detection:failed_verification", args=[live.pk])).text
-    assert "Propose rollback" in page
+    assert "Roll back" in page
     assert not re.search(r'button-primary" href="/rollbacks/', page)
 
     fail_verification(calm_scenario.environment)
@@ -215,10 +197,10 @@ def test_flags_are_no_longer_advised_once_a_run_has_turned_them_off(calm_scenari
     flag_release.refresh_from_db()
     fail(flag_release)
     calm_scenario.incident = IncidentFactory(environment=calm_scenario.environment)
-    assert read_next_step(calm_scenario.rae)["title"] == "Turn off the flags"
+    assert read_next_step(calm_scenario.rae)["title"] == "Turn off new-share-links"
     calm_scenario.run(calm_scenario.approve(calm_scenario.propose(FLAGS_PLAYBOOK, flag_release)))
 
-    lifecycle.resolve(calm_scenario.incident, by=SYSTEM)
-    respond()
+    assert read_next_step(calm_scenario.rae) is None
 
-    assert read_next_step(calm_scenario.rae)["advice"] == "confirm_recovery"
+    record_rounds(calm_scenario.environment, "x" * 5)
+    assert read_next_step(calm_scenario.rae)["advice"] == "deploy_fix"

@@ -20,16 +20,16 @@ from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import list_planned_risks
-from apps.rollbacks.planning import SuggestedAction, assess_target, load_plan
+from apps.rollbacks.planning import assess_target, load_plan
+from apps.rollbacks.planning.cautions import Concern
 from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle
 from apps.rollbacks.planning.undo import drop_own_schema_changes
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY
 from tests.deployments.factories import DeploymentFactory
-from tests.incidents.support.suspects import get_recent_changes
+from tests.incidents.support.suspects import get_concern, get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
-from tests.rollbacks.support.risks import declare_risk
 from tests.sdk.catalogue.alembic_project import AlembicProject
 from tests.support.clients import make_api_client, sign_in
 from tests.support.targets import may_be_default
@@ -99,8 +99,7 @@ def test_history_is_blamed_repaired_and_restored(scenario, postgres, project):
         project.start(OLD)
     [risk] = list_planned_risks(load_plan(run))
     assert "alembic_version" in risk
-    suggestion = get_recent_changes(scenario.incident).suggestion
-    assert (suggestion.action, "alembic_version" in suggestion.reason) == (SuggestedAction.REPAIR_SCHEMA, True)
+    assert get_concern(get_recent_changes(scenario.incident)) == Concern.SCHEMA
     assert count_pages_with(scenario, run, "data-history-repair") == 2
     api = make_api_client(scenario.rae)
     repair = api.get(SCHEMA_API).json()["schema"]["history_repair"]
@@ -109,7 +108,7 @@ def test_history_is_blamed_repaired_and_restored(scenario, postgres, project):
     postgres.migrate(repair["sql"])
     project.start(OLD)
     refresh(scenario)
-    assert get_recent_changes(scenario.incident).suggestion.action == SuggestedAction.CONFIRM_RECOVERY
+    assert get_concern(get_recent_changes(scenario.incident)) == Concern.EARLIER_REMEDY
     assert count_pages_with(scenario, run, "data-history-repair") == 0
     assert count_pages_with(scenario, run, "data-pending-undo") == 2
     assert get_reset_warnings(scenario.environment) == (True, True)
@@ -145,7 +144,7 @@ def test_older_target_is_no_default_but_can_be_selected(scenario, project):
 
 def test_accepted_risk_is_blamed_only_once_the_target_has_failed(scenario, project):
     run = roll_back(scenario, ONLY_HOSTING)
-    assert get_recent_changes(scenario.incident).suggestion.action != SuggestedAction.REPAIR_SCHEMA
+    assert get_concern(get_recent_changes(scenario.incident)) != Concern.SCHEMA
     assert may_be_default(scenario.incident, scenario.good)
     with transaction.atomic():
         record_run_event(events.MADE_WORSE, run, by=SYSTEM, reference=run.reference, reason="Every path fails.")
@@ -170,13 +169,10 @@ def test_failed_rollback_is_not_explained_by_a_later_migration(scenario, postgre
     assert find_schema_obstacle(scenario.environment).verdict.is_satisfied
 
 
-def test_dropped_column_is_named_but_not_blamed_for_a_failed_rollback(scenario, release_with, monkeypatch):
+def test_dropped_column_is_not_blamed_for_a_failed_rollback(scenario, release_with):
     release_with(DROP_NOTE)
-    declare_risk(monkeypatch)
     roll_back(scenario, FAILING_PLAYBOOK)
-    suggestion = get_recent_changes(scenario.incident).suggestion
-    assert (suggestion.action, "orders.note" in suggestion.reason) == (SuggestedAction.INVESTIGATE, True)
-    assert "not the plan's only risk" in suggestion.reason
+    assert get_concern(get_recent_changes(scenario.incident)) == Concern.UNEXPLAINED
 
 
 def test_migration_is_not_blamed_for_a_failure_from_before_the_rollback_across_it(scenario, release_with):
@@ -187,7 +183,7 @@ def test_migration_is_not_blamed_for_a_failure_from_before_the_rollback_across_i
     roll_back(scenario, ONLY_HOSTING)
     changes = get_recent_changes(scenario.incident)
     assert "schema" in [change.kind for change in changes.changes]
-    assert changes.suggestion.action != SuggestedAction.REPAIR_SCHEMA
+    assert get_concern(changes) != Concern.SCHEMA
 
 
 def test_failed_rollback_whose_plan_had_no_schema_risk_is_no_obstacle(scenario, postgres, release_with):

@@ -79,7 +79,7 @@ def test_user_reports_start_a_rollback_only_once_the_application_fails(calm_scen
     tls_site.fail_with("certificate_expired")
     file_reports(calm_scenario)
     poll_watch_now(watch)
-    assert get_recent_changes(Incident.objects.active().get()).suggestion.action == "fix_tls_or_dns"
+    assert get_recent_changes(Incident.objects.active().get()).caution.concern == "fix_tls_or_dns"
 
     tls_site.repair()
     environment.probe_rounds.update(at=timezone.now() - timedelta(minutes=30))  # the trigger still counts the reports

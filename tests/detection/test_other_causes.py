@@ -53,8 +53,8 @@ def assert_waits(scenario, rollback, action):
     assert Event.objects.filter(kind=events.AUTO_START_DENIED.name, incident=rollback.incident_id).count() == 1
 
 
-def get_next_step(scenario):
-    return sign_in(scenario.rae).get(Incident.objects.active().get().get_absolute_url()).context["situation"].next
+def get_panel(scenario):
+    return sign_in(scenario.rae).get(Incident.objects.active().get().get_absolute_url()).context["situation"].panel
 
 
 def test_database_outage_makes_an_automatic_rollback_wait_and_says_why(calm_scenario, watch, database):
@@ -67,18 +67,14 @@ def test_database_outage_makes_an_automatic_rollback_wait_and_says_why(calm_scen
     assert [change["kind"] for change in changes["changes"]] == ["code", "flags", "dependency"]
     outage = changes["changes"][-1]["text"]
     browser = sign_in(calm_scenario.ava)
-    form_url = f"/rollbacks/new/?incident={rollback.incident_id}"
     assert outage in browser.get(rollback.get_absolute_url()).text
     assert outage in browser.get(rollback.incident.get_absolute_url()).text
-    assert outage in sign_in(calm_scenario.rae).get(form_url).text
     assert outage in ApprovalMessage([rollback.approval_request]).render(FULL_VISIBILITY)
     assert outage in "\n".join(iter_impact_lines({"recent_changes": changes}))
-    assert get_next_step(calm_scenario).panel.primary.url == rollback.get_absolute_url()
+    assert get_panel(calm_scenario).report.next_step.run_id == rollback.pk
     lifecycle.cancel(rollback, by=calm_scenario.rae, reason="The database is down")
-    assert (get_next_step(calm_scenario).panel.header.title, get_next_step(calm_scenario).panel.primary) == (
-        "Fix the dependency first",
-        None,
-    )
+    panel = get_panel(calm_scenario)
+    assert (panel.report.next_step, panel.decision.primary) == (None, None)
 
 
 def test_outage_that_starts_while_a_proposal_waits_is_shown_until_it_ends(calm_scenario, watch, database):
@@ -91,11 +87,9 @@ def test_outage_that_starts_while_a_proposal_waits_is_shown_until_it_ends(calm_s
         reading.read_now(calm_scenario.environment)
         respond(calm_scenario.environment)
 
-        advice = diagnose(Environment.objects.get(pk=rollback.environment_id)).recommendation.advice
-        assert advice == ("follow_suggestion" if is_down else "follow_run")
+        assert diagnose(Environment.objects.get(pk=rollback.environment_id)).report.next_step.advice == "follow_run"
         for url in ("/", "/services/portal/", rollback.get_absolute_url()):
-            page = browser.get(url).text
-            assert ("Fix the dependency first" in page, "refuses connections" in page) == (is_down, is_down), url
+            assert ("refuses connections" in browser.get(url).text) is is_down, url
     assert Rollback.objects.get().state == "awaiting_approval"
 
 
@@ -122,15 +116,12 @@ def test_database_that_has_just_recovered_still_makes_it_wait(calm_scenario, wat
     assert_waits(calm_scenario, trigger(calm_scenario, watch), "fix_dependency")
 
 
-def test_repaired_dependency_is_not_to_be_fixed(calm_scenario, database):
+def test_report_from_an_outage_of_the_database_never_prompts_a_rollback(calm_scenario, database):
     incident = IncidentFactory(environment=calm_scenario.environment)
-    for change, title in (
-        (database.disconnect, "Fix the dependency first"),
-        (database.reconnect, "Check for recovery first"),
-    ):
+    for change in (database.disconnect, database.reconnect):
         change()
         reading.read_now(calm_scenario.environment)
-        assert diagnose(calm_scenario.environment, incident).recommendation.title == title
+        assert diagnose(calm_scenario.environment, incident).report.next_step is None
 
 
 def test_earlier_outage_does_not_make_it_wait(calm_scenario, watch, database):
@@ -142,20 +133,18 @@ def test_earlier_outage_does_not_make_it_wait(calm_scenario, watch, database):
     assert trigger(calm_scenario, watch).approved_at
 
 
-def test_database_that_cannot_be_checked_is_unknown_and_not_failing(calm_scenario, watch, database, monkeypatch):
+def test_database_that_cannot_be_checked_is_not_failing(calm_scenario, watch, database, monkeypatch):
     def deny(connection):
         raise reading.ProviderError("The runner is offline.")
 
     monkeypatch.setattr(reading, "_read_catalogue", deny)
     changes = get_changes(calm_scenario, trigger(calm_scenario, watch))
     assert changes["suggested_action"] == "roll_back_code"
-    assert "schema" in [unknown["kind"] for unknown in changes["unknowns"]]
 
 
-def test_passed_check_states_the_evidence_without_advising_the_rollback(calm_scenario, watch):
-    finding = find_suggestion_finding(trigger(calm_scenario, watch).plan.findings)
-    assert finding["level"] == "ok"
-    assert finding["text"].startswith("The issue started")
+def test_rollback_without_a_caution_starts_automatically(calm_scenario, watch):
+    rollback = trigger(calm_scenario, watch)
+    assert (find_suggestion_finding(rollback.plan.findings)["level"], bool(rollback.approved_at)) == ("ok", True)
 
 
 def test_nothing_starts_while_a_worker_is_reading_the_database(calm_scenario, watch, database):
@@ -192,7 +181,6 @@ def test_old_release_is_not_blamed(calm_scenario, watch):
     Deployment.objects.update(**times)
     rollback = trigger(calm_scenario, watch)
     assert_waits(calm_scenario, rollback, "investigate")
-    assert [unknown.kind for unknown in get_recent_changes(rollback.incident).unknowns][-2:] == ["schema", "flags"]
 
 
 @pytest.fixture
@@ -233,7 +221,7 @@ def test_older_build_is_never_the_default_after_a_configuration_change(calm_scen
     assert trigger(calm_scenario, watch) is None
 
     assert Event.objects.filter(kind=events.PROPOSAL_FAILED.name).exists()
-    assert get_next_step(calm_scenario).target is None
+    assert get_panel(calm_scenario).report.next_step.advice == "deploy_fix"
     calm_scenario.incident = Incident.objects.active().get()
     assert list_preselected_targets(calm_scenario) == []
     assert post_proposal(calm_scenario).json()["code"] == "no_known_good_target"
@@ -253,12 +241,10 @@ def list_other_forms(scenario, incident):
 
 
 @pytest.mark.core
-def test_other_forms_follow_the_suggestion_and_name_the_variables(calm_scenario, watch, older_release):
+def test_other_forms_preselect_no_older_build_after_a_configuration_change(calm_scenario, watch, older_release):
     Deployment.objects.filter(pk=calm_scenario.good.pk).update(preview_reviewed=False)
     trigger(calm_scenario, watch)
-    group_form, advice, _, chat_form = texts = list_other_forms(calm_scenario, Incident.objects.active().get())
-    assert all("Restore the previous configuration" in text for text in texts)
-    assert all("ALLOWED_HOSTS" in text for text in (group_form, advice, chat_form))
+    group_form, advice, _, chat_form = list_other_forms(calm_scenario, Incident.objects.active().get())
     assert "No target selected" in group_form
     assert "Recommended<" not in advice
     assert f"initial='{older_release.pk}'" not in chat_form

@@ -1,12 +1,16 @@
 """The table of next steps, in both directions: no step without evidence, and none missing with it."""
 
+from uuid import uuid4
+
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Dependency, Deployment, Environment
+from apps.detection.monitors.trigger import get_period_key
 from apps.health.conditions import Sighting, record_conditions
 from apps.health.models import Condition
+from apps.health.periods import get_current_period
 from apps.incidents import lifecycle
 from apps.incidents.impact import add_environments
 from apps.incidents.impact.recovery import record_recoveries
@@ -14,9 +18,9 @@ from apps.incidents.models import Incident
 from apps.rollbacks.diagnosis import Advice, diagnose, load_reports
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from tests.deployments.factories import EnvironmentFactory
+from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.health.support.evidence import deploy, record_rounds, seconds_ago
-from tests.incidents.factories import create_live_deployment
+from tests.incidents.factories import IncidentFactory, create_live_deployment
 from tests.incidents.support.suspects import start_story
 from tests.support.conditions import record_stored_facts
 
@@ -35,12 +39,23 @@ def story(environment, monkeypatch):
     story.history.revision("back-again")
     Deployment.objects.filter(version="v1").update(good=True, verification_state="verified")
     Incident.objects.update(severity="P2")
+    Condition.objects.all().delete()
     story.reload()
     return story
 
 
-def open_condition(environment, kind, ago=3000):
-    record_conditions(environment, kind, [Sighting("/", seconds_ago(ago))], seconds_ago(0))
+def open_condition(environment, kind, ago=3000, **figures):
+    release = {"deployment_id": str(environment.live_id), "version": "v2"}
+    period = get_period_key(get_current_period(environment, seconds_ago(0)))
+    defaults = {
+        "verification": release,
+        "rollout": release,
+        "smoke_test": release | {"is_regression": True},
+        "trigger": {"watch_id": str(uuid4()), "key": "errors", "name": "Errors", "period": period},
+        "dependency": {"name": "orders"},
+    }
+    sighting = Sighting("/", seconds_ago(ago), defaults.get(kind, {}) | figures)
+    record_conditions(environment, kind, [sighting], seconds_ago(0))
 
 
 def read_report(story):
@@ -64,10 +79,9 @@ def read_title(story):
 
 
 def test_outage_and_incident_are_no_evidence_against_a_release(story):
-    for kind in ("checks", "alert"):
-        open_condition(story.environment, kind)
+    open_condition(story.environment, "checks")
     report = read_report(story)
-    assert (len(report.observed), report.changed[-1].text, report.next_step) == (2, "v2 went live.", None)
+    assert (len(report.observed), report.changed[-1].text, report.next_step) == (1, "v2 went live.", None)
 
 
 @pytest.mark.parametrize("kind", ["verification", "smoke_test", "trigger"])
@@ -99,9 +113,36 @@ def test_condition_that_was_not_seen_lately_is_not_ongoing(story):
     assert [(row.at, row.is_ongoing) for row in read_report(story).observed] == [(seen_at, False)]
 
 
-def test_trigger_that_was_met_before_the_release_is_no_evidence_against_it(story):
-    open_condition(story.environment, "trigger", ago=4000)
+@pytest.mark.parametrize(
+    ("kind", "figures"),
+    [
+        ("trigger", {"is_warning": True}),
+        ("smoke_test", {"is_regression": False}),
+    ],
+)
+def test_signal_that_may_not_be_about_the_release_is_no_evidence_against_it(story, kind, figures):
+    open_condition(story.environment, kind, **figures)
     assert read_title(story) is None
+
+
+def test_trigger_whose_window_includes_an_earlier_release_counts_only_for_a_new_failure(story):
+    open_condition(story.environment, "trigger", covers_only_live_release=False)
+    assert read_title(story) == "Roll back to v1"
+
+    story.deploy("v3", ago=200)
+    open_condition(story.environment, "trigger", covers_only_live_release=False)
+    assert read_title(story) is None
+
+
+def test_failing_upstream_service_is_stated_in_place_of_a_step(story):
+    environment = story.environment
+    organisation = environment.organisation
+    upstream = ServiceFactory(organisation=organisation, name="Ledger")
+    Dependency.objects.create(organisation=organisation, service=environment.service, internal_service=upstream)
+    IncidentFactory(environment=EnvironmentFactory(service=upstream, name=environment.name))
+    open_condition(environment, "verification")
+    report = read_report(story)
+    assert (report.observed[-1].text, report.next_step) == ("An upstream service has an open incident.", None)
 
 
 def test_marks_of_people_are_evidence(story):
@@ -176,6 +217,7 @@ def test_rollback_that_helped_is_followed_by_resolving_and_then_by_the_fix(story
 
 def test_restored_release_is_rolled_back_only_if_a_person_blames_it(story):
     story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
+    story.environment.refresh_from_db()
     open_condition(story.environment, "trigger", ago=100)
     assert read_title(story) is None
 
@@ -186,7 +228,6 @@ def test_restored_release_is_rolled_back_only_if_a_person_blames_it(story):
 def test_open_run_comes_first_except_the_one_that_made_things_worse(story):
     run = story.roll_back("v2", "v1", ago=3400)
     open_condition(story.environment, "checks")
-    open_condition(story.environment, "dependency")
     Rollback.objects.update(state="needs_operator", finished_at=None)
     assert read_title(story) == f"Open {run.reference}"
 

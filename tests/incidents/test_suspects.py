@@ -1,4 +1,4 @@
-"""One ranking of suspects, and the suggestion that follows, for an incident's present failure."""
+"""One ranking of suspects, and the caution that follows, for an incident's present failure."""
 
 from datetime import timedelta
 
@@ -42,7 +42,7 @@ def test_release_that_failed_and_was_replaced_before_the_incident_is_no_cause(en
     assert list_causes(environment, PresentFailure(seconds_ago(60), seconds_ago(50))) == []
 
 
-def test_report_about_a_verified_release_suggests_rolling_it_back(story):
+def test_report_about_a_verified_release_raises_no_caution(story):
     story.verify(ago=3000)
     record_rounds(story.environment, "." * 20)
     record_recoveries()
@@ -100,14 +100,14 @@ def test_later_release_that_fails_is_the_suspect_and_a_verified_fix_the_target(s
     assert get_default_target(story.environment, get_failure_start(story.incident)) == fix
 
 
-def test_later_configuration_change_gets_its_own_suggestion(story):
+def test_later_configuration_change_gets_its_own_caution(story):
     good = story.deploy("v3", ago=2000, commit="abc1234")
     story.verify(ago=1900)
     wrong = story.deploy("v3", ago=100, commit="abc1234", reference="dpl_4", env_changes=["DATABASE_PATH"])
     story.fail()
     changes = get_recent_changes(story.reload())
-    assert (changes.suspect.deployment, changes.suggestion.action) == (wrong, "restore_configuration")
-    assert changes.is_suspect_blamed
+    assert (changes.suspect.deployment, changes.caution.concern) == (wrong, "restore_configuration")
+    assert changes.suspect.reason == "v3 failed verification."
     assert changes.as_finding(good, wrong)["level"] == "ok"
 
 
@@ -168,7 +168,7 @@ def test_resolved_incident_keeps_its_suspect(story):
     with frozen_at(seconds_ago(260)):
         lifecycle.resolve(story.incident, by=SYSTEM)
     before = get_recent_changes(story.reload())
-    assert (before.suspect.deployment.version, before.is_suspect_blamed) == ("v2", True)
+    assert (before.suspect.deployment.version, before.suspect.has_failed) == ("v2", True)
 
     story.deploy("v3", ago=250)
     story.fail()
@@ -176,7 +176,7 @@ def test_resolved_incident_keeps_its_suspect(story):
     story.register("v4", ago=50)
     story.report_rollout("v2", "v4", "It crashes.")
     after = get_recent_changes(story.reload())
-    assert (after.suspect, after.is_suspect_blamed) == (before.suspect, True)
+    assert after.suspect == before.suspect
 
 
 def test_release_seen_just_after_the_start_outranks_any_number_of_others(environment):

@@ -28,7 +28,7 @@ from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Trigger
 from apps.rollbacks.diagnosis import ProblemKind
-from apps.rollbacks.planning import find_edge_cause, suggest_for_edge
+from apps.rollbacks.planning import check_edge_outage, find_edge_cause
 
 MAX_PAGE_DELAY = timedelta(seconds=30)  # the page waits for the plan, so that it can say what happens next
 
@@ -133,12 +133,12 @@ class TriggerCase(Case):
         check_edge(environment)
         failure = get_present_failure(incident, environment.pk)
         outage = find_edge_cause(environment, failure, database_now(), get_signal_window(self.trigger))
-        suggestion = suggest_for_edge(outage)
-        if outage is None or suggestion is None:
+        caution = check_edge_outage(outage)
+        if outage is None or caution is None:
             return super().check_edge(incident)
         # A release gets one automatic proposal, and may turn out to need it after the repair.
-        obstacle = suggestion.text if outage.is_certain_outage else ""
-        return Evidence(obstacle=obstacle, doubt=suggestion.text, incident_id=incident.pk)
+        obstacle = caution.text if outage.is_certain_outage else ""
+        return Evidence(obstacle=obstacle, doubt=caution.text, incident_id=incident.pk)
 
 
 def open_case(snapshot: Snapshot, decision: Decision) -> Case:

@@ -29,9 +29,9 @@ from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
 from apps.rollbacks.diagnosis import Action, ProblemKind, Reason, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.planning import (
+    Caution,
     RefusalCode,
     SchemaConflict,
-    Suggestion,
     TargetPolicy,
     assess_live_release,
     assess_target,
@@ -201,11 +201,8 @@ class Forecaster:
         deployment, live = choice.require_deployment(), environment.live
         if obstacle := predict_automatic_refusal(definition, environment, deployment, replaced):
             return Evidence(obstacle=obstacle)
-        if not is_live_a_target and self._suggestion.rules_out(deployment, live):
-            # The failure may only be supposed, so this gives no instruction.
-            return Evidence(
-                obstacle=f"After the latest change, a rollback to {deployment.version} is unlikely to help."
-            )
+        if not is_live_a_target and self._caution and self._caution.rules_out(deployment, live):
+            return Evidence(obstacle=self._caution.text)
         if not is_live_a_target and deployment.has_same_release(live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
         schema = assess_live_release(deployment) if deployment == live else assess_target(deployment, live)
@@ -215,8 +212,8 @@ class Forecaster:
                 return Evidence(obstacle=describe_unhandled_risk(schema.loss))
             return Evidence(doubt=f"{SCHEMA_DOUBT} {schema.loss}.")
         # A trigger can be met long after the release, when something else is the likelier cause.
-        if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(deployment, live):
-            return Evidence(doubt=self._suggestion.reason)
+        if problem.kind is ProblemKind.MET_TRIGGER and self._caution and self._caution.applies_to(deployment, live):
+            return Evidence(doubt=self._caution.text)
         if monitor.authority.accepts_unknown_migrations:
             return evidence
         unknown = self._next_migrations.get(monitor.id) if is_live_a_target else ""
@@ -233,10 +230,10 @@ class Forecaster:
         }
 
     @cached_property
-    def _suggestion(self) -> Suggestion:
-        """What the planner would suggest for a failure that began now."""
+    def _caution(self) -> Caution | None:
+        """What would speak against a rollback for a failure that began now."""
         now = self.snapshot.state.now
-        return list_recent_changes(self.snapshot.environment, PresentFailure(now, now)).suggestion
+        return list_recent_changes(self.snapshot.environment, PresentFailure(now, now)).caution
 
     @cached_property
     def _targets(self) -> list[Target]:

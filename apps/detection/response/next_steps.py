@@ -10,7 +10,7 @@ from django.db import transaction
 
 from apps.deployments.models import Environment
 from apps.detection.response.actions import Decision
-from apps.rollbacks.diagnosis import Preloaded, StoredDecision, diagnose
+from apps.rollbacks.diagnosis import StoredDecision, diagnose
 
 logger = logging.getLogger(__name__)
 
@@ -32,12 +32,14 @@ def add_next_step(environment: Environment, decision: Decision, now: datetime) -
     )
     if problem is None:
         return stored
-    diagnosis = diagnose(environment, preloaded=Preloaded(decision=stored))
     try:
         with transaction.atomic():
-            recommendation, next_step = diagnosis.recommendation, diagnosis.next_step
+            step = diagnose(environment).report.next_step
     except Exception:  # a fault in the advice must not keep an outage from being reported
         logger.exception("Could not diagnose environment %s.", environment.pk)
         return stored
-    assert recommendation is not None  # there is a problem
-    return replace(stored, explanation=next_step, advice=recommendation.advice, advice_title=recommendation.title)
+    if step is None:
+        return stored
+    return replace(
+        stored, explanation=f"{decision.note} {step.text}".strip(), advice=step.advice, advice_title=step.title
+    )

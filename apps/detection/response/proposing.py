@@ -45,9 +45,9 @@ def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> 
     definition = get_definition(revision)
     if target is None or needs_target(definition, environment):
         choice = choose_target(environment, diagnosis.failure, TargetPolicy.AUTOMATIC, query_host=True)
-        target, suggestion = choice.require_fitting_deployment(definition), diagnosis.changes.suggestion
-        if suggestion.rules_out(target, environment.rollback_source(target)):
-            raise ApplicationError(suggestion.text, code="unlikely_to_help")
+        target, caution = choice.require_fitting_deployment(definition), diagnosis.changes.caution
+        if caution and caution.rules_out(target, environment.rollback_source(target)):
+            raise ApplicationError(caution.text, code="unlikely_to_help")
     requester = status.requester or watch.person
     proposal_input, draft = proposals.prepare(
         incident, by=requester, revision=revision, target=target, inputs={}, environment=environment, automatic=True

@@ -34,7 +34,7 @@ from apps.rollbacks.diagnosis import (
     find_decision,
     get_overdue_time,
 )
-from apps.rollbacks.planning import RecommendedRollback, RiskCode, has_newer_release
+from apps.rollbacks.planning import RecommendedRollback, has_newer_release
 from apps.rollbacks.progress.container_logs import offers_logs
 from apps.web.decision_panel import (
     NO_CHANGE,
@@ -158,9 +158,7 @@ def _promote(panel: DecisionPanel, action: Action, secondary_url: str) -> Decisi
 
 def _add_fix(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep) -> DecisionPanel:
     """State why no rollback is advised, because its button stays."""
-    if step.rule is Rule.FAULTY_RELEASE:
-        conflict, refusal = diagnosis.choice.schema_conflict, diagnosis.choice.refusal
-        panel = replace(panel, note=conflict.explanation if conflict else refusal.reason if refusal else "")
+    panel = replace(panel, note=step.note)
     action = Action("Roll forward", url=reverse("rollbacks:roll_forward", args=[diagnosis.environment.pk]))
     if has_newer_release(diagnosis.environment):
         return replace(panel, primary=action)
@@ -194,16 +192,10 @@ def _add_rollback(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep, pr
         changes=Changes(transitions=(transition,), facets=_build_facets(recommended, source)),
         note="" if conflict is None or recommended.risk == conflict.risk else conflict.explanation,
     )
-    risks = list(_iter_risks(recommended, source))
-    if mismatch := diagnosis.target_mismatch:  # the server may need work first, so the button stays secondary
-        risks = [Risk(RiskRank.WARNING, detail=mismatch, code=RiskCode.MISMATCH)] + [
-            risk for risk in risks if risk.code != RiskCode.MISMATCH
-        ]
-    else:
-        query = urlencode(recommended.form_params)
-        label = "Restore configuration" if step.advice is Advice.RESTORE_CONFIGURATION else "Roll back"
-        panel = _promote(panel, Action(label, url=f"{proposal_url}&{query}" if query else proposal_url), proposal_url)
-    return replace(panel, risks=Risks(tuple(risks), summary=UNKNOWN_LOSS_TEXT))
+    query = urlencode(recommended.form_params)
+    label = "Restore configuration" if step.advice is Advice.RESTORE_CONFIGURATION else "Roll back"
+    panel = _promote(panel, Action(label, url=f"{proposal_url}&{query}" if query else proposal_url), proposal_url)
+    return replace(panel, risks=Risks(tuple(_iter_risks(recommended, source)), summary=UNKNOWN_LOSS_TEXT))
 
 
 def _iter_risks(recommended: RecommendedRollback, source: Deployment | None) -> Iterator[Risk]:

@@ -1,125 +1,103 @@
-"""What is wrong with an environment, and what to do next."""
+"""One environment's report, with the way to revert or fix a faulty release. No provider is called."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Sequence
+from copy import copy
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from apps.deployments.models import Environment
+from apps.incidents.causes import PresentFailure, get_present_failure
 from apps.incidents.models import Incident
-from apps.rollbacks.diagnosis import rules
-from apps.rollbacks.diagnosis.codes import Reason
-from apps.rollbacks.diagnosis.facts import Facts, Preloaded
-from apps.rollbacks.diagnosis.failure_summary import FailureSummary, summarize_failure
-from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
-from apps.rollbacks.diagnosis.reports import load_reports
-from apps.rollbacks.diagnosis.statements import NextStep, Rule, StateReport
-from apps.rollbacks.planning import RecentChanges, SuggestedAction, Suggestion
-from apps.rollbacks.planning.recent_changes import suggest_for_changes
+from apps.releases.targets import describe_mismatches
+from apps.rollbacks.diagnosis.reports import build_reports
+from apps.rollbacks.diagnosis.state import State, load_states
+from apps.rollbacks.diagnosis.statements import Advice, NextStep, Rule, StateReport
+from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step
+from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, list_recent_changes
 from apps.rollbacks.planning.schema_changes import format_names
 
-# What a plan stores if the advice is against a rollback for a reason that the changes alone do not show.
-STORED_ACTIONS = {
-    Advice.AWAIT_OUTCOME: SuggestedAction.CONFIRM_RECOVERY,
-    Advice.AWAIT_VERIFICATION: SuggestedAction.CONFIRM_RECOVERY,
-    Advice.CONFIRM_RECOVERY: SuggestedAction.CONFIRM_RECOVERY,
-    Advice.DIAGNOSE: SuggestedAction.INVESTIGATE,
-    Advice.REVIEW_OUTCOME: SuggestedAction.INVESTIGATE,
-}
 
+@dataclass(frozen=True)
+class Diagnosis:
+    """Each part is queried on first use. All of it is internal information."""
 
-class Diagnosis(Facts):
-    """The facts, and the advice that follows from them. All of it is internal information."""
+    environment: Environment
+    incident: Incident | None
 
     @cached_property
     def report(self) -> StateReport:
-        """The report of `load_reports`, with the way to revert or fix a faulty release."""
-        report = load_reports([self.environment], self.incident)[self.environment.pk]
+        report = build_reports([self._state])[self.environment.pk]
         if report.next_step is None or report.next_step.rule is not Rule.FAULTY_RELEASE:
             return report
         return replace(report, next_step=self._select_remedy(report.next_step))
 
+    @cached_property
+    def failure(self) -> PresentFailure:
+        """The incident's present failure or else the measured one. If there is neither, one that begins now."""
+        environment = self.environment
+        if self.incident:
+            return get_present_failure(self.incident, environment.pk)
+        if self._state.incidents:
+            return get_present_failure(self._localise(self._state.incidents[-1].incident), environment.pk)
+        started_at = self._state.failure_started_at or self._state.now
+        return PresentFailure(started_at, detected_at=self._state.now)
+
+    @cached_property
+    def changes(self) -> RecentChanges:
+        return list_recent_changes(self.environment, self.failure)
+
+    @cached_property
+    def choice(self) -> TargetChoice:
+        return choose_target(self.environment, self.failure, changes=self.changes)
+
+    @cached_property
+    def _state(self) -> State:
+        return load_states([self.environment], self.incident)[self.environment.pk]
+
     def _select_remedy(self, step: NextStep) -> NextStep:
         """Revert what the release changed or, without a fitting target, roll forward."""
-        suggestion = suggest_for_changes(self.environment, self.failure)
-        if suggestion.flags and not self.are_flags_off:
-            title = f"Turn off {format_names(suggestion.flags)}"
-            return replace(step, advice=Advice.TURN_OFF_FLAGS, title=title, flags=tuple(suggestion.flags))
-        rollback = None if suggestion.flags else self.choice.recommended
-        if rollback is None:
-            return replace(step, advice=Advice.DEPLOY_FIX, title="Deploy a fix")
+        caution, rollback = self.changes.caution, self.choice.recommended
+        if caution and caution.flags and not self._are_flags_off(caution.flags):
+            title = f"Turn off {format_names(caution.flags)}"
+            return replace(step, advice=Advice.TURN_OFF_FLAGS, title=title, flags=tuple(caution.flags))
+        obstacle = self._describe_obstacle()
+        if rollback is None or obstacle:
+            return replace(step, advice=Advice.DEPLOY_FIX, title="Deploy a fix", note=obstacle)
         if rollback.target.restores_configuration:
             return replace(step, advice=Advice.RESTORE_CONFIGURATION, title="Restore the previous configuration")
         return replace(step, advice=Advice.ROLL_BACK, title=f"Roll back to {rollback.target.deployment.version}")
 
-    @cached_property
-    def recommendation(self) -> Recommendation | None:
-        return rules.recommend(self)
+    def _describe_obstacle(self) -> str:
+        """Return why no target fits, or ""."""
+        choice, caution = self.choice, self.changes.caution
+        if choice.recommended is None:
+            if choice.refusal:
+                return choice.refusal.reason
+            return choice.schema_conflict.risk.message if choice.schema_conflict else ""
+        target = choice.recommended.target.deployment
+        if caution and caution.rules_out(target, self.environment.rollback_source(target)):
+            return caution.text
+        return describe_mismatches(self.environment, target)
 
-    @cached_property
-    def failure_summary(self) -> FailureSummary:
-        """The trigger that fired or the failure that is measured, with the failing signals."""
-        return summarize_failure(self.health, self.decision, self.failed_version, self.load_baseline)
+    def _are_flags_off(self, flags: Sequence[str]) -> bool:
+        """Return whether runs have turned them all off since the live release went live."""
+        live_since = self.environment.live_since
+        if live_since is None or not self._state.approved_runs:
+            return False
+        runs = get_approved_runs(self.environment.pk).filter(has_flag_step(), approved_at__gte=live_since)
+        return set(flags) <= {flag.name for changes in group_flags_left_off(runs).values() for flag in changes}
 
-    @cached_property
-    def is_recovering(self) -> bool:
-        """Whether the recommendation is to monitor. It usually needs no query."""
-        return rules.is_recovering(self)
-
-    @cached_property
-    def objection(self) -> Recommendation | None:
-        """What to do instead, for someone who is about to roll back. It chooses no target."""
-        return rules.find_objection(self)
-
-    @property
-    def dependency_outage(self) -> Suggestion | None:
-        """The suggestion to fix a dependency, while one is failing."""
-        return rules.find_dependency_outage(self)
-
-    @property
-    def advised_changes(self) -> RecentChanges:
-        """The changes as forms and plans state them, suggesting no rollback that the advice is against."""
-        objection, suggestion = self.objection, self.changes.suggestion
-        if objection is None or objection.advice not in STORED_ACTIONS:
-            return self.changes
-        if objection.advice is Advice.REVIEW_OUTCOME and suggestion.action is SuggestedAction.RESTORE_CONFIGURATION:
-            return self.changes  # a playbook may restore a configuration that no target does
-        action, heading = STORED_ACTIONS[objection.advice], objection.title
-        suggestion = replace(suggestion, action=action, reason=objection.explanation, heading=heading)
-        return replace(self.changes, suggestion=suggestion)
-
-    @property
-    def portal_note(self) -> str:
-        """What the portal does about the problem, unless the recommendation says it or is about another run."""
-        decision, recommendation = self.decision, self.recommendation
-        if decision is None:
-            return ""
-        if recommendation is None:
-            return decision.action_note
-        if recommendation.is_about_run:
-            return decision.action_note if decision.run_id in (recommendation.run_id, None) else ""
-        if decision.reason == Reason.NO_PLAN and (not recommendation.is_rollback or self.choice.schema_conflict):
-            return "The portal proposes no rollback."  # the advice gives the reason
-        return "" if decision.action_note == recommendation.explanation else decision.action_note
-
-    @property
-    def next_step(self) -> str:
-        """What the portal does and what people should do, for messages and for pages without a decision panel."""
-        note, recommendation = self.portal_note, self.recommendation
-        if recommendation is None:
-            return note
-        if recommendation.is_about_run:
-            return f"{recommendation.text} {note}".strip()
-        if self.decision is None and self.failed_version:  # no decision states the problem
-            note = f"{self.failed_version} failed verification."
-        return f"{note} {recommendation.text}".strip()
+    def _localise(self, incident: Incident) -> Incident:
+        """The reader may not see the suspect's environment. Its release is still the suspect if it is live here."""
+        if incident.suspect is None or incident.suspect.environment_id == self.environment.pk:
+            return incident
+        local, live = copy(incident), self.environment.live
+        local.suspect = live if live and live.has_same_release(incident.suspect) else None
+        return local
 
 
-def diagnose(
-    environment: Environment, incident: Incident | None = None, *, preloaded: Preloaded | None = None
-) -> Diagnosis:
-    """Diagnose the incident's present failure in the environment or, without one, whatever is wrong there now.
-
-    Every page, message, API answer and automatic proposal takes its next step from this.
-    """
-    return Diagnosis(environment, incident, preloaded or Preloaded())
+def diagnose(environment: Environment, incident: Incident | None = None) -> Diagnosis:
+    """Diagnose the environment. `incident` selects the failure that a rollback's target must predate."""
+    return Diagnosis(environment, incident)

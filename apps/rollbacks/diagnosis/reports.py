@@ -39,8 +39,12 @@ def _build_report(state: State, changes: Sequence[Change]) -> StateReport:
         if _is_response(run, state) or (step is not None and step.run_id == run.pk)
     ]
     actions = {run: action for run in runs if (action := describe_action(run))}
+    upstream = (
+        Observation(row.started_at, row.description, is_ongoing=row.started_at < state.now)
+        for row in state.upstream_failures
+    )
     return StateReport(
-        observed=tuple(observe(condition, state) for condition in state.conditions),
+        observed=(*(observe(condition, state) for condition in state.conditions), *upstream),
         changed=tuple(
             Observation(change.at, change.text)
             for change in changes

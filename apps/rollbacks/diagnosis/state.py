@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
@@ -33,6 +33,7 @@ from apps.health.models import ENDING_KEY, Condition, ConditionEnding, Condition
 from apps.incidents.causes import get_present_failure, select_naming_time
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
+from apps.releases.dependencies import DependencyFailure, list_upstream_failures
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import prefetch_conditions
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
@@ -43,6 +44,7 @@ from apps.timeline.clock_state import adjust_time
 from apps.timeline.models import Event
 
 MAX_RUNS = 10
+MAX_UPSTREAM_AGE = timedelta(days=7)
 EXTERNAL_KINDS = (ConditionKind.DEPENDENCY, ConditionKind.CERTIFICATE)
 # These end only when the service is measured without the fault, and not because its release was replaced.
 MEASURED_KINDS = (ConditionKind.CHECKS, ConditionKind.CONNECTION)
@@ -65,6 +67,7 @@ class State:
     environment: Environment
     now: datetime
     conditions: Sequence[Condition] = ()
+    upstream_failures: Sequence[DependencyFailure] = ()  # ongoing, and loaded only if something is wrong here
     external_ended_at: datetime | None = None  # the last outage of a dependency or the certificate
     open_runs: Sequence[Rollback] = ()
     approved_runs: Sequence[Rollback] = ()
@@ -82,9 +85,11 @@ def load_states(environments: Sequence[Environment], incident: Incident | None =
     """`incident` matters only if it is a drill, which counts for no other reader."""
     prefetch_related_objects(environments, "live", "desired")
     environment_ids, now = [environment.pk for environment in environments], timezone.now()
-    conditions, runs = list_open_conditions(environment_ids), _load_runs(environments)
+    conditions, runs = list_open_conditions(environment_ids, now), _load_runs(environments)
     incidents, marks = _group_incidents(environment_ids, incident), _load_bad_marks(environments)
-    external_ends = _load_external_ends([pk for pk in environment_ids if conditions[pk] or incidents[pk]])
+    affected = [row for row in environments if conditions[row.pk] or incidents[row.pk]]
+    outage_ends = _load_outage_ends([row.pk for row in affected])
+    upstream = list_upstream_failures(affected, now - MAX_UPSTREAM_AGE, now) if affected else {}
     proposals = [run for run in runs if run.state == RollbackState.AWAITING_APPROVAL and not run.is_outdated]
     open_ids = {run.pk for run in proposals} - describe_new_verdicts(proposals).keys()
     runs_by_environment = defaultdict(list)
@@ -94,11 +99,14 @@ def load_states(environments: Sequence[Environment], incident: Incident | None =
     for environment in environments:
         own_runs = runs_by_environment[environment.pk]
         approved_runs = [run for run in own_runs if run.approved_at]
+        failures = upstream.get(environment.pk, [])
+        ends = [outage_ends.get(environment.pk), *(row.ended_at for row in failures)]
         states[environment.pk] = State(
             environment,
             now,
             conditions[environment.pk],
-            external_ends.get(environment.pk),
+            upstream_failures=[row for row in failures if row.ended_at is None],
+            external_ended_at=max(filter(None, ends), default=None),
             open_runs=[run for run in own_runs if run.state in ACTIVE_STATES or run.pk in open_ids],
             approved_runs=sorted(approved_runs, key=lambda run: adjust_time(run.approved_at), reverse=True),
             recovered_run_ids={run.pk for run in approved_runs if run.has_ended_condition},
@@ -108,7 +116,7 @@ def load_states(environments: Sequence[Environment], incident: Incident | None =
     return states
 
 
-def _load_external_ends(environment_ids: list[UUID]) -> dict[UUID, datetime | None]:
+def _load_outage_ends(environment_ids: list[UUID]) -> dict[UUID, datetime | None]:
     conditions = Condition.objects.filter(environment__in=environment_ids, kind__in=EXTERNAL_KINDS)
     return {pk: adjust_time(until) for pk, until in conditions.values_list("environment").annotate(Max("until"))}
 

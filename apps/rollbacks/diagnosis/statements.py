@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from uuid import UUID
-
-from apps.rollbacks.diagnosis.recommendation import Advice
 
 
 @dataclass(frozen=True)
@@ -32,6 +30,20 @@ class ActionTaken:
     run_id: UUID | None = None
 
 
+class Advice(StrEnum):
+    """The values are part of the API."""
+
+    FOLLOW_RUN = "follow_run"
+    UNDO = "undo"
+    REVIEW_WORSE_OUTCOME = "review_worse_outcome"  # the rollback cannot be undone
+    ROLL_BACK = "roll_back"
+    RESTORE_CONFIGURATION = "restore_configuration"
+    TURN_OFF_FLAGS = "follow_suggestion"
+    DEPLOY_FIX = "deploy_fix"
+    RESOLVE = "monitor"
+    REVERT_OR_FIX = "revert_or_fix"  # only in lists, which choose no target
+
+
 class Rule(Enum):
     """The rows of the table of next steps that have a step."""
 
@@ -52,11 +64,12 @@ class NextStep:
     evidence: Observation
     run_id: UUID | None = None
     flags: Sequence[str] = ()  # to turn off
+    note: str = ""  # why a faulty release has no rollback
 
     @property
     def text(self) -> str:
         """The evidence and the step, for a reader who is shown no panel."""
-        return f"{self.evidence.text} {self.title}."
+        return " ".join(filter(None, [self.evidence.text, self.note, f"{self.title}."]))
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,6 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.rollbacks.diagnosis.codes import ProblemKind, Reason
-from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
 from apps.rollbacks.models import EnvironmentResponse
 
 MAX_LOOP_DELAY = timedelta(minutes=5)
@@ -56,13 +55,6 @@ class StoredDecision:
     @property
     def is_unexplained_outage(self) -> bool:
         return self.problem == ProblemKind.OUTAGE and self.reason == Reason.NEEDS_DIAGNOSIS
-
-    @property
-    def recommendation(self) -> Recommendation | None:
-        """The loop's own diagnosis, without a target. It is for lists, which cannot diagnose each row."""
-        if self.advice not in list(Advice):
-            return None
-        return Recommendation(Advice(self.advice), self.explanation, self.run_id, heading=self.advice_title)
 
 
 def get_decision_status(environment: Environment) -> DecisionStatus:

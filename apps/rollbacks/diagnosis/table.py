@@ -6,25 +6,23 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment, RunPurpose
-from apps.health.conditions import describe_condition, is_current
+from apps.health.conditions import SmokeTestFigures, TriggerFigures, describe_condition, is_current
 from apps.health.models import Condition, ConditionKind
 from apps.incidents.causes import MAX_DETECTION_DELAY
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Severity
-from apps.rollbacks.diagnosis.recommendation import Advice
 from apps.rollbacks.diagnosis.state import EXTERNAL_KINDS, OpenIncident, State
-from apps.rollbacks.diagnosis.statements import NextStep, Observation, Rule
+from apps.rollbacks.diagnosis.statements import Advice, NextStep, Observation, Rule
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import can_undo
-from apps.rollbacks.planning.recent_changes import RECOVERY_PERIOD
+from apps.rollbacks.planning.cautions import RECOVERY_PERIOD
 from apps.rollbacks.states import PROGRESSING_STATES, RollbackState
 from apps.timeline.clock_state import adjust_time
 
 MAX_REPORT_DELAY = timedelta(days=1)  # a report within this time of a release counts against it
 URGENT_SEVERITIES = (Severity.P0, Severity.P1)
-VERDICT_KINDS = (ConditionKind.VERIFICATION, ConditionKind.SMOKE_TEST)
 # These stay open after a remedy, whether or not it has worked.
-LASTING_KINDS = (*VERDICT_KINDS, ConditionKind.USER_REPORT)
+LASTING_KINDS = (ConditionKind.VERIFICATION, ConditionKind.SMOKE_TEST, ConditionKind.USER_REPORT)
 
 
 def select_next_step(state: State) -> NextStep | None:
@@ -32,7 +30,7 @@ def select_next_step(state: State) -> NextStep | None:
         return None
     if step := _follow_open_run(state) or _undo_worse_run(state):
         return step
-    if any(condition.kind in EXTERNAL_KINDS for condition in state.conditions):
+    if state.upstream_failures or any(condition.kind in EXTERNAL_KINDS for condition in state.conditions):
         return None
     return _revert_release(state) or _finish_recovery(state)
 
@@ -91,9 +89,6 @@ def _iter_evidence(state: State, release: Deployment) -> Iterator[Observation]:
     environment, version = state.environment, release.version
     if not _was_restored(state, release):  # a failure that outlasts a rollback is no evidence against its target
         yield from (observe(row, state) for row in state.conditions if _is_fault_of(row, state, release))
-        # The verdict outlasts its condition if the release was replaced, and has gone live again.
-        if release.has_failed_verification and not release.good and environment.live_since:
-            yield Observation(environment.live_since, f"{version} is live, and has failed verification.")
     for row in state.incidents:
         suspect = row.incident.suspect
         if suspect and (suspect == release or _is_promotion(release, suspect)):
@@ -111,9 +106,18 @@ def _is_fault_of(condition: Condition, state: State, release: Deployment) -> boo
     if release != environment.live:
         return False
     if condition.kind == ConditionKind.TRIGGER:
-        is_under_release = environment.live_since is None or condition.since >= environment.live_since
-        return is_under_release and not _follows_external_outage(state, condition.since)
-    return condition.kind in VERDICT_KINDS
+        trigger = TriggerFigures.from_condition(condition)
+        # Its window can include the errors of a faulty release that this one replaced.
+        is_about_release = not trigger.is_warning and (trigger.covers_only_live_release or _began_under_release(state))
+        return is_about_release and not _follows_external_outage(state, condition.since)
+    if condition.kind == ConditionKind.SMOKE_TEST:
+        return SmokeTestFigures.from_condition(condition).is_regression
+    return condition.kind == ConditionKind.VERIFICATION
+
+
+def _began_under_release(state: State) -> bool:
+    started_at, live_since = state.failure_started_at, state.environment.live_since
+    return started_at is not None and live_since is not None and started_at >= live_since
 
 
 def _follows_external_outage(state: State, started_at: datetime) -> bool:

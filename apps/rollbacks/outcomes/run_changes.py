@@ -14,16 +14,10 @@ from apps.playbooks.definition import EffectKind
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step, list_applied_flags
+from apps.rollbacks.planning.changes import MAX_CHANGE_AGE, MAX_CHANGES_PER_SOURCE, Change, ChangeKind
 from apps.rollbacks.planning.effect_types import Effect, EffectOutcome
 from apps.rollbacks.planning.flag_states import FlagChange
-from apps.rollbacks.planning.recent_changes import (
-    MAX_CHANGE_AGE,
-    MAX_CHANGES_PER_SOURCE,
-    Change,
-    ChangeKind,
-    RecentChanges,
-    SuggestedAction,
-)
+from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_changes import format_names
 
 MAX_RUNS = 20
@@ -63,13 +57,7 @@ def add_run_changes(recent: RecentChanges, incident: Incident) -> RecentChanges:
     changes += standing_changes[-MAX_CHANGES_PER_SOURCE:]
     restored_ids = {change.restored_deployment_id for change in changes} - {None}
     changes += [change for change in recent.changes if change.restored_deployment_id not in restored_ids]
-
-    names = [flag.name for run in reversed(runs) for flag in flags_left_off.get(run.pk, [])]
-    note = f"The portal has already turned off {format_names(names)}." if names else ""
-    suggestion = recent.suggestion
-    if note and suggestion.action == SuggestedAction.TURN_OFF_FLAGS:
-        suggestion = replace(suggestion, reason=f"{suggestion.reason} {note}")
-    return replace(recent, changes=sorted(changes, key=attrgetter("at")), suggestion=suggestion, flags_note=note)
+    return replace(recent, changes=sorted(changes, key=attrgetter("at")))
 
 
 def _iter_changes(run: Rollback, flags_left_off: Sequence[FlagChange]) -> Iterator[Change]:

@@ -14,6 +14,7 @@ from apps.rollbacks.planning.available_playbooks import (
 from apps.rollbacks.planning.backup_choices import BackupListing
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.cache import PlanningCache
+from apps.rollbacks.planning.cautions import Caution, check_edge_outage, find_edge_cause
 from apps.rollbacks.planning.effect_types import Effect, EffectOutcome, Effects
 from apps.rollbacks.planning.effects import format_moment, needs_target, selects_target, switches_release
 from apps.rollbacks.planning.errors import StepRejectedError
@@ -32,16 +33,7 @@ from apps.rollbacks.planning.production_reach import (
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.provider_state import is_access_failure
 from apps.rollbacks.planning.read_policy import ReadPolicy
-from apps.rollbacks.planning.recent_changes import (
-    ROLLBACK_ACTIONS,
-    RecentChanges,
-    SuggestedAction,
-    Suggestion,
-    find_edge_cause,
-    find_suggestion_finding,
-    list_recent_changes,
-    suggest_for_edge,
-)
+from apps.rollbacks.planning.recent_changes import RecentChanges, find_suggestion_finding, list_recent_changes
 from apps.rollbacks.planning.release_gate import GateAnswer, find_planned_deployment, register_deploy_gate
 from apps.rollbacks.planning.remarks import AUTO_START_FINDING_CODE, find_schema_risk, list_joint_remarks, list_remarks
 from apps.rollbacks.planning.repair_undo import list_pending_undos
@@ -68,4 +60,4 @@ from apps.rollbacks.planning.target_risk import (
     is_stale,
 )
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
-from apps.rollbacks.planning.undo import can_undo, describe_worse_attempt, find_worse_run, needs_fix
+from apps.rollbacks.planning.undo import can_undo, describe_worse_attempt

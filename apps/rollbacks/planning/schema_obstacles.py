@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from uuid import UUID
 
 from django.db.models import F, QuerySet
-from django.urls import reverse
 
 from apps.core.compiled_queries import compiled_query
 from apps.databases.sources import DATABASE_ROLES
@@ -17,7 +16,6 @@ from apps.incidents.states import IncidentState
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
-from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
 from apps.rollbacks.planning.undo import describe_worse_attempt, is_target_cleared
 from apps.rollbacks.states import RollbackState, StepKind, StepState
@@ -35,26 +33,7 @@ class SchemaObstacle:
 
     @property
     def description(self) -> str:
-        failure = f"{self.verdict.target} failed after {self.run.reference}"
-        if self.verdict.is_satisfied:
-            return f"{failure}, whose plan warned about the database. That incompatibility is no longer reported."
-        histories = [assessed.change.name for assessed in self.verdict.breaking_changes if assessed.is_about_history]
-        others = [name for name in self.verdict.incompatible_names if name not in histories]
-        warnings = []
-        if histories:
-            warnings.append(f"its migration tool rejects the contents of {format_names(histories)}")
-        if others:
-            warnings.append(f"it may be incompatible with {format_names(others)}")
-        # Naming only this risk would present it as the cause.
-        other_risks = " That was not the plan's only risk." if load_plan(self.run).get("risks") else ""
-        return f"{failure}, whose plan warned that {' and that '.join(warnings)}.{other_risks}"
-
-    @property
-    def url(self) -> str:
-        """The target's schema page, which has any repair."""
-        environment = self.run.environment
-        query = {"target": str(self.run.target_id)}
-        return reverse("schema:detail", args=[environment.service.slug, environment.name], query=query)
+        return f"{self.verdict.target} failed after {self.run.reference}, whose plan warned about the database."
 
     def describe_shared_risk(self, target: Deployment) -> str:
         """Return a sentence if the target has the same risk, or is older and cannot be shown to be free of it."""

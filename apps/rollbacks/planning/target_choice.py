@@ -10,7 +10,14 @@ from functools import cached_property
 from apps.accounts.permissions import Visibility
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment
-from apps.incidents.causes import MAX_SUSPECT_AGE, PresentFailure, get_failure_start, get_present_failure
+from apps.incidents.causes import (
+    MAX_SUSPECT_AGE,
+    PresentFailure,
+    Suspect,
+    get_failure_start,
+    get_present_failure,
+    rank_suspects,
+)
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, PlaybookKind
 from apps.releases.targets import (
@@ -24,12 +31,8 @@ from apps.releases.targets import (
     select_proposal_target,
 )
 from apps.releases.verdicts import get_verdict
-from apps.rollbacks.planning.recent_changes import (
-    RecentChanges,
-    SuggestedAction,
-    list_recent_changes,
-    suggest_for_changes,
-)
+from apps.rollbacks.planning.cautions import Concern, check_rollouts, list_rollouts
+from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
 from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict, describe_unhandled_risk
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
@@ -192,7 +195,7 @@ class TargetChoice:
         if fallback := self._fallback:
             remedy = f"To use {fallback.version} anyway, specify it as the target."
         elif suspected := select_proposal_target([row for row in self.candidates if self._is_suspected(row)]):
-            reason = f"{suspected.deployment.version} is the suspected cause, and no earlier release is known good."
+            reason = f"{suspected.deployment.version} may be at fault, and no earlier release is known good."
             return Refusal(RefusalCode.SUSPECTED, reason, "Deploy a fix, or select a target explicitly.")
         return Refusal(RefusalCode.NO_CANDIDATE, explain_no_target(self._unsuspected), remedy)
 
@@ -207,7 +210,7 @@ class TargetChoice:
         return Refusal(RefusalCode.CONFIGURATION, reason, "Correct the configuration, or select a target.")
 
     def _ignores_configuration(self, target: Deployment) -> bool:
-        """Return True if the target would change the code, although the advice is to restore the configuration."""
+        """Return True if the target would change the code, although only the configuration has changed."""
         live = self.environment.live
         if self.failure is None or live is None or target == live or target.has_same_release(live):
             return False
@@ -215,7 +218,8 @@ class TargetChoice:
         has_later_configuration = live.configuration and live.went_live_at != live.served_at
         if not live.is_configuration_change and not has_later_configuration:
             return False
-        return suggest_for_changes(self.environment, self.failure).action == SuggestedAction.RESTORE_CONFIGURATION
+        caution = check_rollouts(self.environment, self.failure, list_rollouts(self.environment, self.failure))
+        return caution is not None and caution.concern is Concern.CONFIGURATION
 
 
 def choose_target(
@@ -236,13 +240,13 @@ def choose_target(
         candidates = _list_candidates(environment, failure, policy, query_host=query_host)
     suspect = None
     if failure and policy is not TargetPolicy.AUTOMATIC:  # an automatic rollback blames only the live release
-        suspect = _find_suspect(failure, changes or list_recent_changes(environment, failure))
+        first = changes.suspect if changes else next(iter(rank_suspects(environment, failure)), None)
+        suspect = _get_excluded_release(failure, first)
     return TargetChoice(environment, failure, policy, candidates, suspect)
 
 
-def _find_suspect(failure: PresentFailure, changes: RecentChanges) -> Deployment | None:
+def _get_excluded_release(failure: PresentFailure, suspect: Suspect | None) -> Deployment | None:
     """Return the suspect, unless it is only the last release before the failure, and too old to explain it."""
-    suspect = changes.suspect
     if suspect is None:
         return None
     is_recent = failure.started_at - suspect.go_live.at <= MAX_SUSPECT_AGE

@@ -135,14 +135,6 @@ def find_worse_run(environment: Environment) -> Rollback | None:
     return run if run.is_still_worse or (is_back and run.previous.rolled_back_by) else None
 
 
-def needs_fix(environment: Environment) -> bool:
-    """Return whether a faulty release is live again, because its rollback made things worse."""
-    if environment.live is None or not environment.live.rolled_back_by:  # saves a query
-        return False
-    run = find_worse_run(environment)
-    return run is not None and not run.is_still_worse
-
-
 def find_worse_attempt(target: Deployment) -> Rollback | None:
     """Return the latest measured rollback to `target`, if it made things worse."""
     return next(iter(_fetch_worse_attempt(target.environment_id, target.pk)), None)

@@ -25,6 +25,7 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.deployments.services import require_active, resolve_deployment_id
+from apps.incidents.causes import get_present_failure
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import add_environments, focus_on_environment, lock_incident
 from apps.incidents.models import Incident
@@ -34,7 +35,6 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import checklists, emergency, events, paused_runs, permissions
-from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
 from apps.rollbacks.models import Finding, Plan, Rollback, RollbackGroup
 from apps.rollbacks.outcomes.run_changes import add_run_changes
@@ -46,6 +46,7 @@ from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
+from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.planning.reviewed_steps import RETAINED_GATE_CODE
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
 from apps.rollbacks.planning.switches import follow_switches
@@ -133,9 +134,9 @@ def prepare(
         raise ApplicationError(mistake, code="made_worse")
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.purpose is RunPurpose.ROLL_BACK and not is_unattended_drill:
-        diagnosis = diagnose(environment, incident)
-        # The advice builds on the stored decision, which is older than the one that made an automatic proposal.
-        changes = diagnosis.changes if automatic else diagnosis.advised_changes
+        changes = list_recent_changes(environment, get_present_failure(incident, environment.pk))
+        if not automatic:  # the response loop has its own rules against a second rollback
+            changes = changes.with_replacement(environment)
         recent_changes = add_run_changes(changes, focus_on_environment(incident, environment))
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.

@@ -15,6 +15,7 @@ from apps.releases.tracking.live_release import set_live
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import list_recent_changes
+from apps.rollbacks.planning.recent_changes import NO_CONCERN
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.health.support.evidence import deploy, fail_verification, seconds_ago
@@ -81,10 +82,10 @@ class Story:
         return self.incident
 
     def read(self):
-        """Return the suspect's version and the suggested action."""
+        """Return the suspect's version and what a plan would store as its concern."""
         changes = get_recent_changes(self.reload())
         version = changes.suspect and changes.suspect.deployment.version
-        return version, changes.suggestion.action
+        return version, get_concern(changes)
 
 
 def start_story(environment):
@@ -107,3 +108,7 @@ def list_suspects(incident):
 
 def get_recent_changes(incident):
     return list_recent_changes(incident.environment, get_present_failure(incident))
+
+
+def get_concern(changes):
+    return changes.caution.concern if changes.caution else NO_CONCERN

@@ -66,7 +66,7 @@ def test_rollback_that_did_not_help_unblocks_only_what_it_replaced(scenario, run
     assert passes_gate(scenario)
     assert not passes_gate(scenario, "v2.32.0")
     assert Event.objects.filter(kind=deployment_events.ROLLBACK_MARK_WITHDRAWN.name).count() == 1
-    assert get_recent_changes(scenario.incident).suggestion.action == "investigate"
+    assert get_recent_changes(scenario.incident).caution.concern == "investigate"
     feed = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text.partition('id="timeline"')[2]
     assert "did not help" in feed
     for page in (run, scenario.incident):
@@ -92,7 +92,7 @@ def test_configuration_that_an_ineffective_rollback_kept_is_blamed_next(scenario
     recent = get_recent_changes(incident)
 
     assert "ALLOWED_HOSTS changed." in [change.text for change in recent.changes]
-    assert recent.suggestion.action == "restore_configuration"
+    assert recent.caution.concern == "restore_configuration"
     assert not may_be_default(incident, older)
 
 

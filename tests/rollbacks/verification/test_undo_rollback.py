@@ -83,8 +83,8 @@ def passes_gate(run, version):
     return evaluate_gate(run.service, Environment.objects.get(pk=run.environment_id), version).passes
 
 
-def get_suggestion(run):
-    return get_recent_changes(Incident.objects.get(pk=run.incident_id)).suggestion.action
+def get_concern(run):
+    return get_recent_changes(Incident.objects.get(pk=run.incident_id)).caution.concern
 
 
 def list_outcome_emails(person):
@@ -123,7 +123,7 @@ def test_every_channel_names_the_risk_and_offers_the_undo(scenario):
     assert (offer["likely_cause"], "0018_parts" in offer["accepted_risks"][0]) == ("", True)
     assert run_lines(resource)[-2] == f"Accepted risk: {offer['accepted_risks'][-1]}"
     assert "undo RB-1" in run_lines(resource)[-1]
-    assert get_suggestion(run) == "undo_rollback"
+    assert get_concern(run) == "undo_rollback"
     assert get_display_state(run) == "still_worse"
     assert "Action needed</span>" in browser.get("/rollbacks/").text
     assert not passes_gate(run, "v2.31.0")
@@ -207,7 +207,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
         load_facts(Incident.objects.get(pk=run.incident_id))
     get_code_changes.assert_called_once_with(run)
     assert not passes_gate(run, "v2.31.0")
-    assert get_suggestion(run) == "deploy_fix"
+    assert get_concern(run) == "deploy_fix"
     incident = Incident.objects.get(pk=run.incident_id)
     assert incident.state == "investigating"
     assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get(incident.get_absolute_url()).text

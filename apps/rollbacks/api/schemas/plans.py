@@ -78,10 +78,11 @@ class PlanRecentChanges(ResponseSchema):
     suggested_action: str = Field(
         description="`roll_back_code`, `restore_configuration`, `fix_dependency`, `repair_schema`, `turn_off_flags`, "
         "`fix_tls_or_dns`, `undo_rollback`, `deploy_fix`, `confirm_recovery` or `investigate`. "
-        "The finding with the code `suggested_action` gives the reason."
+        "Any but `roll_back_code` is a reason against rolling back the code, which the finding with the code "
+        "`suggested_action` states."
     )
     changes: list[PlanRecentChange] = Field(description="Oldest first.")
-    unknowns: list[PlanChangeNote] = Field(description="What could have changed unseen.")
+    unknowns: list[PlanChangeNote] = Field(description="What could have changed unseen. Empty in new plans.")
 
 
 class PlanDestructivePreview(ResponseSchema):
