@@ -15,7 +15,8 @@ from apps.core.exceptions import ALLOWED
 from apps.health.status import get_health
 from apps.incidents.models import Incident
 from apps.rollbacks.advice import STATE_PANEL_ID, Remedy, StatePanel, build_state_panel
-from apps.rollbacks.diagnosis import Diagnosis, Rule, StateReport
+from apps.rollbacks.diagnosis import Diagnosis, Rule, StateReport, describe_action
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.container_logs import offers_logs
 from apps.web.decision_panel import Action, DecisionPanel, Header, Link
 
@@ -68,10 +69,11 @@ def add_group_action(
     return panel.with_secondary(Action(f"Roll back {count} environments", url=url))
 
 
-def build_resolved_panel(incident: Incident, diagnosis: Diagnosis) -> StatePanel:
-    """State what is still observed, because resolving an incident repairs nothing."""
+def build_resolved_panel(incident: Incident, diagnosis: Diagnosis, runs: Sequence[Rollback]) -> StatePanel:
+    """State what the incident's runs did, and what is still observed, because resolving an incident repairs nothing."""
     environment, is_failing = diagnosis.environment, get_health(diagnosis.environment).is_failing
-    report = StateReport(observed=diagnosis.report.observed)
+    actions = [describe_action(run) for run in reversed(runs) if run.environment_id == environment.pk]
+    report = StateReport(observed=diagnosis.report.observed, done=[action for action in actions if action])
     header = Header(icon="check", title="Resolved", caption="The incident ended", at=incident.resolved_at)
     postmortem = Action("Open post-mortem", url=reverse("postmortems:postmortem", args=[incident.pk]))
     if not is_failing and not report.observed:

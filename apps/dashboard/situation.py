@@ -122,7 +122,7 @@ class Situation:
     def panel(self) -> StatePanel:
         incident, person, diagnosis = self.incident, self.person, self.diagnosis
         if incident.resolved_at:
-            return incident_panel.build_resolved_panel(incident, diagnosis)
+            return incident_panel.build_resolved_panel(incident, diagnosis, self.runs)
         environment, step = diagnosis.environment, diagnosis.report.next_step
         is_primary = environment.pk == incident.environment_id
         featured = {run.group_or_self for run in (self.current_run, *self.worse_runs) if run}

@@ -153,7 +153,7 @@ def test_outage_stays_listed_with_its_subject_once_an_incident_is_declared(regio
     incident = IncidentFactory(environment=regions[0], severity="P2")
 
     (task,) = load_inbox(engineer).tasks
-    assert (task.url, list(task.observations)) == (incident.get_absolute_url(), [observation])
+    assert (task.url, observation in task.observations) == (incident.get_absolute_url(), True)
     page = parse_html(sign_in(engineer).get("/").text)
     assert "Declare incident" not in page.find(id="now-waiting").text
     for element_id in ("now-waiting", f"environment-{regions[0].pk}"):

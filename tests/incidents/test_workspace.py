@@ -89,7 +89,7 @@ def test_finished_run_is_one_row_and_names_its_target(scenario):
     assert step_event.seq in [entry.seq for entry in open_fold(browser, scenario.incident, fold)]
     lifecycle.resolve(scenario.incident, by=scenario.rae)
     html = browser.get(scenario.incident.get_absolute_url()).text
-    assert "Rolled back to v2.30.4" in html
+    assert f"{run.reference} rolled back to v2.30.4" in html
     assert 'data-incident-state="resolved"' in html
 
 

@@ -12,7 +12,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.core.exceptions import PermissionResult
 from apps.deployments.models import Deployment, Environment
-from apps.health.status import get_health
+from apps.health.models import ConditionKind
 from apps.playbooks.definition import Operation
 from apps.releases.tracking import compare_deployments
 from apps.releases.tracking.live_status import get_live_status
@@ -54,6 +54,7 @@ from apps.web.decision_panel import (
 STATE_PANEL_ID = "state"
 UNKNOWN_LOSS_TEXT = "The plan lists all data loss before you submit it."
 FLAG_OPERATIONS = (Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS)
+FAILING_KINDS = (ConditionKind.CHECKS, ConditionKind.PROCESS)
 ADVICE_ICONS = {
     Advice.UNDO: "rotate-ccw",
     Advice.REVIEW_WORSE_OUTCOME: "triangle-alert",
@@ -110,7 +111,7 @@ def build_state_panel(
         decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions))
         decision, tone = _add_step(decision, diagnosis, step, proposal_url, remedies), "step"
     else:
-        is_failing = bool(diagnosis.report.observed) and get_health(environment).is_failing
+        is_failing = any(row.is_ongoing and row.kind in FAILING_KINDS for row in diagnosis.report.observed)
         header, tone = _build_neutral_header(environment, is_failing), "failing" if is_failing else "neutral"
         decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions))
     if not permission:

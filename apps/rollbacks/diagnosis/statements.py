@@ -17,7 +17,11 @@ class Observation:
     text: str
     is_ongoing: bool = False
     condition_id: UUID | None = None
-    is_user_report: bool = False
+    kind: str = ""  # of its condition
+
+    @property
+    def is_user_report(self) -> bool:
+        return self.kind == ConditionKind.USER_REPORT
 
 
 @dataclass(frozen=True)

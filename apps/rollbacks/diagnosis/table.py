@@ -40,7 +40,7 @@ def observe(condition: Condition, state: State) -> Observation:
     is_ongoing = is_current(condition, state.environment, state.now)
     at = condition.since if is_ongoing else condition.last_seen_at
     text = describe_condition(condition, is_current=is_ongoing)
-    return Observation(at, text, is_ongoing, condition.pk, is_user_report=condition.kind == ConditionKind.USER_REPORT)
+    return Observation(at, text, is_ongoing, condition.pk, condition.kind)
 
 
 def _follow_open_run(state: State) -> NextStep | None:
