@@ -387,6 +387,10 @@ class Condition(OrganisationRow):
     def has_recovered(self) -> bool:
         return self.figures.get(ENDING_KEY) == ConditionEnding.RECOVERED
 
+    @property
+    def was_removed(self) -> bool:
+        return self.figures.get(ENDING_KEY) == ConditionEnding.REMOVED
+
 
 class Failure(OrganisationRow):
     """One period in which something is wrong with an environment.

@@ -76,5 +76,5 @@ def with_survivor_state(duplicate: Incident, survivor: Incident) -> Incident:
     displayed.state = survivor.state
     displayed.resolved_at = survivor.resolved_at
     displayed.next_update_at = survivor.next_update_at
-    displayed.recovery_observations = survivor.recovery_observations
+    displayed.new_failures = survivor.new_failures
     return displayed

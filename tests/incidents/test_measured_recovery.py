@@ -1,7 +1,9 @@
 """When measurements may stand in for an open incident's resolution."""
 
 import pytest
+import time_machine
 
+from apps.core.clock import frozen_at
 from apps.detection.alarms.user_reports import create_report
 from apps.detection.models import UserReport
 from apps.incidents import lifecycle
@@ -11,12 +13,10 @@ from apps.incidents.impact import (
     add_environments,
     assess_recoveries,
     list_affected_environments,
-    observations,
     recovery,
     set_impacts,
 )
 from apps.incidents.impact.measured_recovery import DATA_OPERATIONS
-from apps.incidents.impact.observations import Observation
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind, Operation, Symptom
@@ -25,8 +25,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.health.support.evidence import deploy, fail_verification, record_rounds, seconds_ago
-from tests.incidents.factories import IncidentFactory
-from tests.incidents.support.recoveries import declare_earlier, store_failure
+from tests.incidents.support.recoveries import declare_earlier, store_failure, store_recovery
 from tests.metrics.history_builder import HistoryBuilder
 from tests.providers.factories import ConnectionFactory
 
@@ -51,12 +50,12 @@ def assess(incident, index=0):
 
 def test_failure_ends_with_the_recovery_that_the_portal_records(environment):
     deploy(environment, "v1", ago=9000)
-    record_rounds(environment, "xxxxxx")
-    incident = IncidentFactory(environment=environment, started_at=seconds_ago(60))
-    recovery.record_recoveries()
+    record_rounds(environment, "xxxxxx", ago=400)
+    incident = declare_earlier(environment, ago=420)
+    with frozen_at(seconds_ago(400)), time_machine.travel(seconds_ago(400)):
+        recovery.record_recoveries()
     assert (assess(incident).blind_spot, assess(incident).ended_at) == (None, None)
 
-    environment.probe_rounds.all().delete()
     record_rounds(environment, "........")
     recovery.record_recoveries()
 
@@ -135,17 +134,9 @@ def test_replaced_failure_has_not_ended_while_its_alert_fires(environment):
 
 def test_alert_alone_is_not_measured(environment):
     incident = declare_earlier(environment, ago=3600)
-    observations.save(incident, environment.pk, Observation(seconds_ago(3600), is_breached=True))
-    observations.save(incident, environment.pk, Observation(seconds_ago(3600), seconds_ago(3000)))
+    store_recovery(incident, seconds_ago(3000))
 
     assert assess(incident).blind_spot == BlindSpot.NOT_MEASURED
-
-
-def test_recovery_that_an_earlier_version_stored_counts(environment, recovered):
-    del recovered.recovery_observations[str(environment.pk)]["breaches"]
-    recovered.save()
-
-    assert assess(recovered).ended_at
 
 
 @pytest.mark.parametrize(("report_ago", "blind_spot"), [(3200, None), (2000, BlindSpot.IMPACT_REPORTED)])
@@ -212,12 +203,3 @@ def test_latest_triage_answer_decides_whether_it_concerns_data(recovered):
         record_event(RECOVERY_OPTION_CHOSEN, recovered, details, by=SYSTEM, incident=recovered)
 
         assert assess(recovered).blind_spot == blind_spot
-
-
-def test_flapping_keeps_the_first_breach_and_a_limited_number(environment, recovered, monkeypatch):
-    monkeypatch.setattr(observations, "MAX_STORED_BREACHES", 3)
-    for ago in (900, 700, 500, 300):
-        store_failure(recovered, ago=ago, until_ago=ago - 100)
-
-    assert len(observations.list_breaches(recovered, environment.pk)) == 3
-    assert assess(recovered).ended_at

@@ -6,7 +6,7 @@ import pytest
 from django.db import transaction
 from django.utils import timezone
 
-from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle
 from apps.incidents.causes import get_failure_start_before
 from apps.incidents.events import FAILURE_DETECTED
@@ -21,10 +21,8 @@ from apps.incidents.impact import (
     list_statuses,
     mark_affected_again,
     new_failures,
-    observations,
     set_impacts,
 )
-from apps.incidents.impact.observations import Observation
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
 from apps.releases.identity.linking import link_deployment
@@ -37,6 +35,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from tests.deployments.factories import EnvironmentFactory
 from tests.health.support.evidence import deploy, fail_verification, record_rounds, record_smoke_test, seconds_ago
 from tests.incidents.factories import IncidentFactory
+from tests.incidents.support.recoveries import get_row, store_recovery
 from tests.incidents.support.suspects import list_suspects
 from tests.metrics.history_builder import HistoryBuilder
 from tests.support.conditions import record_stored_facts
@@ -52,8 +51,7 @@ def incident(environment):
     incident = IncidentFactory(environment=environment, started_at=seconds_ago(1000))
     Incident.objects.update(declared_at=seconds_ago(900))
     incident.refresh_from_db()
-    breach = Observation(seconds_ago(900), is_breached=True, breached_sources=frozenset({PUBLIC_URL_SOURCE}))
-    observations.save(incident, environment.pk, breach)
+    get_row(incident).set_recovery(seconds_ago(900), None, has_breach=True)
     history.rollback(incident, decided=4, took=1)
     set_live(environment, history.target, since=seconds_ago(600), source="run", verifies=False)
     return lifecycle.monitor_fix(incident)
@@ -67,7 +65,7 @@ def observe(incident):
 def recover(incident):
     record_rounds(incident.environment, "........", ago=400)
     incident.refresh_from_db()
-    observations.save(incident, incident.environment_id, Observation(seconds_ago(900), seconds_ago(400)))
+    store_recovery(incident, seconds_ago(400), affected_at=seconds_ago(900))
 
 
 def get_start(incident):

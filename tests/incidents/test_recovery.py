@@ -8,11 +8,13 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
+from apps.core.clock import frozen_at
 from apps.deployments.models import Service
 from apps.detection.models import Alert
-from apps.health.models import ProbeRound
+from apps.health.conditions.store import end_condition
+from apps.health.models import ConditionEnding, ProbeRound
+from apps.health.samples import MAX_WINDOW
 from apps.incidents import lifecycle
-from apps.incidents.impact import observations
 from apps.incidents.impact.recovery import get_recovery, list_unconfirmed_environments, record_recoveries
 from apps.incidents.impact.scope_changes import ImpactChange, mark_affected_again, move, set_impacts
 from apps.incidents.lifecycle import corrections, merging
@@ -22,6 +24,8 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory
+from tests.health.support.evidence import deploy
+from tests.health.support.rounds import save_round
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.metrics.history_builder import HistoryBuilder
 from tests.providers.factories import ConnectionFactory
@@ -38,9 +42,7 @@ def probe(environment, *, failed_rounds=0):
     """Store a clean round or some failed ones, and run the periodic task."""
     record_probe_round(environment, failures=10 if failed_rounds else 0)
     for _ in range(failed_rounds - 1):
-        ProbeRound.objects.create(
-            organisation=environment.organisation, environment=environment, at=timezone.now(), requests=20, failures=10
-        )
+        save_round(environment, at=timezone.now(), requests=20, failures=10)
     record_recoveries()
 
 
@@ -94,21 +96,40 @@ def test_run_without_a_measured_failure_needs_a_user_to_confirm_the_recovery(fin
 
 @pytest.mark.parametrize(("failed_rounds", "has_recovered"), [(1, False), (3, True)])
 def test_failure_before_the_run_counts_without_a_stored_breach(environment, finished_run, failed_rounds, has_recovered):
-    record_probe_round(environment, failures=0)
-    for index in range(failed_rounds):
+    for index in reversed(range(failed_rounds)):
         at = finished_run.first_call_at - timedelta(seconds=10 * (index + 1))
-        ProbeRound.objects.create(
-            organisation=environment.organisation, environment=environment, at=at, requests=1, failures=1
-        )
+        with frozen_at(at):
+            save_round(environment, at=at, requests=1, failures=1)
+    save_round(environment, at=timezone.now(), requests=20, failures=0)
     record_recoveries()
     assert bool(recovered_at(finished_run.incident)) is has_recovered
 
 
-def test_recovery_that_an_earlier_version_inferred_remains(incident):
-    inferred = observations.Observation(incident.started_at, timezone.now(), is_inferred=True)
-    observations.save(incident, incident.environment_id, inferred)
-    probe(incident.environment)
-    assert recovered_at(incident) == inferred.recovered_at
+def test_silence_is_no_recovery_although_another_release_is_live(incident, environment):
+    probe(environment, failed_rounds=2)
+    ProbeRound.objects.all().delete()
+    deploy(environment, "v2", ago=0)
+    record_recoveries()
+    assert recovered_at(incident) is None
+    lifecycle.resolve(incident, by=SYSTEM, anyway=True)
+    assert recovered_at(incident) is None
+
+
+def test_removing_the_failing_check_needs_a_user_to_confirm_the_recovery(incident, environment):
+    probe(environment, failed_rounds=2)
+    lifecycle.monitor_fix(incident)
+    end_condition(environment.conditions.get(), timezone.now() + MAX_WINDOW, ConditionEnding.REMOVED)
+    probe(environment)
+    assert recovered_at(incident) is None
+    assert list_unconfirmed_environments(reload(incident)) == [environment]
+
+
+def test_recovery_time_outlives_its_condition(incident, ian):
+    recovery_time = recover(incident)
+    lifecycle.resolve(incident, by=ian)
+    incident.environment.conditions.all().delete()
+    record_recoveries()
+    assert recovered_at(incident) == recovery_time
 
 
 def test_later_run_single_failure_resolution_and_new_rto_change_nothing(incident, ian, api_client_for, browser_for):
@@ -174,13 +195,15 @@ def test_breach_from_before_the_incident_is_ignored(environment):
     assert recovered_at(incident) is None
 
 
-def test_alert_withdraws_the_recovery_until_it_ends(incident, monkeypatch):
+def test_alert_withdraws_the_recovery_until_it_ends(incident):
+    deploy(incident.environment, "v1", ago=3600)
     first_recovery = recover(incident)
     mark_affected_again(incident, incident.environment, by=SYSTEM, is_alert=True)
-    with monkeypatch.context() as patch:
-        patch.setattr("apps.incidents.impact.recovery._has_firing_alert", lambda row: True)
-        probe(incident.environment)
+    store_ended_alert(incident)
+    Alert.objects.update(ended_at=None)
+    probe(incident.environment)
     assert recovered_at(incident) is None
+    Alert.objects.update(ended_at=timezone.now())
     probe(incident.environment)
     assert recovered_at(incident) > first_recovery
 

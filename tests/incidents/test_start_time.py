@@ -12,11 +12,12 @@ from apps.postmortems.draft import build_initial_content
 from apps.postmortems.facts import load_facts
 from tests.health.support.evidence import deploy, seconds_ago
 from tests.incidents.factories import IncidentFactory
+from tests.incidents.support.recoveries import FIGURES
 
 
 @transaction.atomic
 def open_condition(environment, since, *, kind=ConditionKind.CHECKS, seen_ago=0):
-    record_conditions(environment, kind, [Sighting("/", since)], seconds_ago(seen_ago))
+    record_conditions(environment, kind, [Sighting("/", since, FIGURES)], seconds_ago(seen_ago))
 
 
 @pytest.mark.parametrize("failed_ago", [300, 610])

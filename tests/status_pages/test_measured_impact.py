@@ -12,8 +12,7 @@ from django.utils import timezone
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
-from apps.incidents.impact import observations, scope
-from apps.incidents.impact.observations import Observation
+from apps.incidents.impact import scope
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.incidents.lifecycle import merging
 from apps.status_pages.status_page import public_page, shared_links
@@ -28,6 +27,7 @@ from tests.incidents.factories import (
     create_production_environment,
     record_probe_round,
 )
+from tests.incidents.support.recoveries import store_recovery
 from tests.story_model.markup import parse_html
 from tests.support.clients import make_api_client, sign_in
 
@@ -116,7 +116,7 @@ def test_state_stays_raised_until_the_new_release_is_checked(read_pages, inciden
 
 def test_worst_displayed_state_leads_the_home_page(environment, billing, stella):
     recovering = lifecycle.start_recovery(IncidentFactory(environment=environment, severity="P1", title="Links fail"))
-    observations.save(recovering, environment.pk, Observation(recovering.started_at, recovered_at=timezone.now()))
+    store_recovery(recovering, timezone.now())
     outage = IncidentFactory(environment=billing, severity="P2", title="Billing is down")
     record_probe_round(billing, 20)
     staging = EnvironmentFactory(service=environment.service, name="staging", kind="staging")
@@ -150,7 +150,7 @@ def test_bar_of_today_is_raised_with_the_component_but_uptime_is_not(incident, e
 
 def test_relapse_is_not_shown_as_recovering(read_pages, incident, environment):
     incident = lifecycle.start_recovery(incident)
-    observations.save(incident, environment.pk, Observation(incident.started_at, recovered_at=timezone.now()))
+    store_recovery(incident, timezone.now())
     assert read_pages(incident) == ("recovering", "")
     record_probe_round(environment, 20)
     assert read_pages(incident) == ("major_outage", TOTAL_OUTAGE)

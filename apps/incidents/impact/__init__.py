@@ -32,11 +32,11 @@ from apps.incidents.impact.impact_history import (
 from apps.incidents.impact.measured_recovery import (
     BlindSpot,
     MeasuredRecovery,
+    TimeRange,
     assess_recoveries,
     filter_unrecovered,
 )
-from apps.incidents.impact.new_failures import NewFailure, find_earlier_start, get_new_failure, record_new_outage
-from apps.incidents.impact.observations import TimeRange
+from apps.incidents.impact.new_failures import find_earlier_start, get_new_failure, record_new_outage
 from apps.incidents.impact.open_periods import OpenPeriod, get_open_periods
 from apps.incidents.impact.reassessments import build_assessment, filter_confirmable, list_account_ids
 from apps.incidents.impact.recovery import (

@@ -5,20 +5,19 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Environment
-from apps.health.conditions import list_open_conditions
-from apps.health.models import ConditionKind
+from apps.health.conditions import CheckFigures, is_current, list_open_conditions
+from apps.health.models import Condition, ConditionKind
 from apps.health.onset import MAX_BACKDATING
-from apps.health.samples import MAX_WINDOW
 
-# Each of these is measured, and ends only with another measurement.
-BREACH_KINDS = (
-    ConditionKind.CHECKS,
-    ConditionKind.CERTIFICATE,
-    ConditionKind.PROCESS,
-    ConditionKind.SMOKE_TEST,
-    ConditionKind.TRIGGER,
-)
 MAX_GO_LIVE_DELAY = timedelta(minutes=2)  # a release can fail before it is reported as live
+BREACH_KINDS = (ConditionKind.CERTIFICATE, ConditionKind.PROCESS, ConditionKind.SMOKE_TEST, ConditionKind.TRIGGER)
+
+
+def is_breach(condition: Condition) -> bool:
+    """Return whether it is a measured failure. A single failed round is none."""
+    if condition.kind == ConditionKind.CHECKS:
+        return CheckFigures.from_condition(condition).is_repeated
+    return condition.kind in BREACH_KINDS
 
 
 def find_measured_start(environment: Environment, now: datetime) -> datetime | None:
@@ -30,8 +29,8 @@ def find_measured_start(environment: Environment, now: datetime) -> datetime | N
     starts = [
         min(max(condition.since, earliest), now)
         for condition in list_open_conditions([environment.pk])[environment.pk]
-        if condition.kind in BREACH_KINDS
+        if is_breach(condition)
+        and is_current(condition, environment, now)
         and condition.since > earliest - MAX_GO_LIVE_DELAY
-        and condition.last_seen_at > now - MAX_WINDOW
     ]
     return min(starts, default=None)

@@ -23,8 +23,7 @@ from apps.health.status import (
     get_health_by_environment,
 )
 from apps.health.warning_kinds import WarningKind
-from apps.incidents.impact import observations, scope
-from apps.incidents.impact.observations import Observation
+from apps.incidents.impact import scope
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
 
@@ -58,22 +57,21 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
 
     An environment is recovering only if a measured failure has ended, and a fix is running or has been applied.
     """
-    judged_by_runs = {incident for incident in incidents if _is_judged_by_runs(incident)}
+    rows = {incident: scope.list_affected_environments(incident) for incident in incidents}
+    judged_by_runs = {incident for incident in incidents if _is_judged_by_runs(incident, rows[incident][0])}
     fix_times = _get_fix_times(judged_by_runs)
 
     statuses: dict[UUID, list[EnvironmentStatus]] = {}
     for incident in incidents:
         statuses[incident.pk] = []
-        for affected in scope.list_affected_environments(incident):
-            observation = observations.load(incident, affected.environment_id)
+        for affected in rows[incident]:
+            current = _get_surviving_row(affected)
             if incident in judged_by_runs:
-                has_fix = _has_standing_fix(
-                    incident, observation, fix_times.get((incident.pk, affected.environment_id))
-                )
+                has_fix = _has_standing_fix(incident, current, fix_times.get((incident.pk, affected.environment_id)))
             else:
                 has_fix = incident.state == IncidentState.MONITORING
 
-            failure_ended_at = observation.current_recovery_at
+            failure_ended_at = current.measured_recovery_at
             if incident.resolved_at or affected.recovered_at:
                 state = OPERATIONAL
             elif failure_ended_at and (has_fix or incident.state == IncidentState.ROLLING_BACK):
@@ -85,19 +83,26 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
     return statuses
 
 
-def _is_judged_by_runs(incident: Incident) -> bool:
+def _get_surviving_row(row: AffectedEnvironment) -> AffectedEnvironment:
+    """A merged duplicate recovers with the incident that it was merged into."""
+    survivor = row.incident.merged_into
+    rows = survivor.affected_environments.all() if survivor else []
+    return next((other for other in rows if other.environment_id == row.environment_id), row)
+
+
+def _is_judged_by_runs(incident: Incident, primary: AffectedEnvironment) -> bool:
     if incident.state == IncidentState.RESOLVED:
         return False
-    has_recovered = observations.load(incident, incident.environment_id).current_recovery_at is not None
+    has_recovered = _get_surviving_row(primary).measured_recovery_at is not None
     return scope.spans_environments(incident) or (incident.state == IncidentState.INVESTIGATING and has_recovered)
 
 
-def _has_standing_fix(incident: Incident, observation: Observation, fixed_at: datetime | None) -> bool:
+def _has_standing_fix(incident: Incident, row: AffectedEnvironment, fixed_at: datetime | None) -> bool:
     """Return whether a run succeeded, and no breach or reopening since has shown that it was not enough."""
     if fixed_at is None:
         return False
-    is_unfixed = observation.is_breached or incident.state == IncidentState.INVESTIGATING
-    return fixed_at > observation.affected_at or observation.current_recovery_at is not None or not is_unfixed
+    is_unfixed = row.has_breach or incident.state == IncidentState.INVESTIGATING
+    return fixed_at > row.affected_since or row.measured_recovery_at is not None or not is_unfixed
 
 
 def _get_fix_times(incidents: Collection[Incident]) -> dict[tuple[UUID, UUID], datetime]:

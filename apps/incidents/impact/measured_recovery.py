@@ -18,11 +18,11 @@ from uuid import UUID
 from django.db.models import Exists, OuterRef, Q, Subquery
 
 from apps.deployments.models import LivePeriod, VerificationState
-from apps.health.models import ReleaseObservation
+from apps.health.conditions import list_conditions
+from apps.health.models import Condition, ConditionKind, ReleaseObservation
 from apps.health.samples import MAX_WINDOW
 from apps.incidents import events
-from apps.incidents.impact import observations
-from apps.incidents.impact.observations import TimeRange
+from apps.incidents.impact.breaches import is_breach
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
 from apps.timeline.clock_corrections import corrected_time
@@ -35,6 +35,16 @@ REPORT_KINDS = (events.REOPENED.name, events.SEVERITY_CHANGED.name, events.IMPAC
 # Stored names from the rollbacks and playbooks apps, which this one cannot import.
 DECISION_KIND, DATA_SYMPTOM = "way.chosen", "data"
 DATA_OPERATIONS = ("restore_data", "change_data")  # a schema repair is neither
+
+
+class TimeRange(NamedTuple):
+    """A period that includes both of its ends. `until` is None while it lasts."""
+
+    since: datetime
+    until: datetime | None
+
+    def overlaps(self, other: TimeRange) -> bool:
+        return self.since <= (other.until or self.since) and other.since <= (self.until or other.since)
 
 
 class BlindSpot(StrEnum):
@@ -77,13 +87,14 @@ class _LiveRange(NamedTuple):
 
 @dataclass(frozen=True)
 class _History:
-    """The records of one incident and its merged duplicates, and of one environment's releases."""
+    """The records of one incident and its merged duplicates, and of one environment's releases and conditions."""
 
     affected: AffectedEnvironment
     duplicates: Sequence[Incident]
     audit_events: Sequence[Any]
     user_report_times: Sequence[datetime]
     releases: Sequence[_LiveRange]
+    conditions: Sequence[Condition]
     concerns_data: bool
     has_firing_alert: bool
 
@@ -92,8 +103,7 @@ class _History:
         # Stopping the errors neither repairs data nor takes back a disclosure.
         if incident.privacy_at_risk or self.concerns_data:
             return MeasuredRecovery(self.affected, BlindSpot.DATA_OR_PRIVACY)
-        observation = observations.load(incident, self.affected.environment_id)
-        ended_at = observation.current_recovery_at
+        ended_at, affected_since = self.affected.measured_recovery_at, self.affected.affected_since
         failures = [*self._iter_breaches(), *self._iter_failed_releases()]
         if ended_at:  # a release that failed verification can be mitigated while it stays live
             failures = [
@@ -108,21 +118,22 @@ class _History:
         if not all(any(row.overlaps(report) for row in failures) for report in reports):
             return MeasuredRecovery(self.affected, BlindSpot.IMPACT_REPORTED)
         # No recovery is stored for a failure that was replaced before the incident had seen a breach.
-        if not ended_at and not observation.is_breached and all(row.until for row in failures):
+        if not ended_at and not self.affected.has_breach and all(row.until for row in failures):
             replaced_at = max(row.until for row in failures if row.until)
-            if observation.affected_at > replaced_at:  # a responder has said that the fix did not work
+            if affected_since > replaced_at:  # a responder has said that the fix did not work
                 return MeasuredRecovery(self.affected, BlindSpot.IMPACT_REPORTED)
             ended_at = None if self.has_firing_alert else replaced_at
-        ongoing = [] if ended_at else [TimeRange(observation.affected_at, None)]
+        ongoing = [] if ended_at else [TimeRange(affected_since, None)]
         return MeasuredRecovery(self.affected, ended_at=ended_at, failures=[*declarations, *failures, *ongoing])
 
     def _iter_breaches(self) -> Iterator[TimeRange]:
-        for incident in (self.affected.incident, *self.duplicates):
-            for breach in observations.list_breaches(incident, self.affected.environment_id):
+        declared_at = min(incident.declared_at for incident in (self.affected.incident, *self.duplicates))
+        for condition in self.conditions:
+            is_measured = is_breach(condition) or condition.kind == ConditionKind.ROLLOUT
+            if is_measured and (condition.until or declared_at) >= declared_at:
                 # A report from before a release went live is not about that release's failure.
-                release_times = [release.since for release in self.releases if release.since <= breach.since]
-                since = max([breach.since - MAX_REPORT_LEAD, *release_times])
-                yield TimeRange(since, breach.until or incident.merged_at)
+                release_times = [release.since for release in self.releases if release.since <= condition.since]
+                yield TimeRange(max([condition.since - MAX_REPORT_LEAD, *release_times]), condition.until)
 
     def _iter_failed_releases(self) -> Iterator[TimeRange]:
         """Verification also finds failures that exceed no threshold, or that ended before the declaration."""
@@ -158,7 +169,7 @@ class _History:
 
 
 def assess_recoveries(rows: Sequence[AffectedEnvironment]) -> list[MeasuredRecovery]:
-    """Assess open incidents in the given environments, in order. Seven queries, or none without rows."""
+    """Assess open incidents in the given environments, in order. Eight queries, or none without rows."""
     if not rows:
         return []
     incident_ids = {row.incident_id for row in rows}
@@ -174,7 +185,9 @@ def assess_recoveries(rows: Sequence[AffectedEnvironment]) -> list[MeasuredRecov
         "pk", "user_reports__environment", "user_reports__reported_at"
     )
     since = min(incident.started_at for incident in (*(row.incident for row in rows), *duplicates))
-    releases = _load_releases({row.environment_id for row in rows}, since - MAX_WINDOW)
+    environment_ids = {row.environment_id for row in rows}
+    releases = _load_releases(environment_ids, since - MAX_WINDOW)
+    conditions = list_conditions(environment_ids, since)
 
     recoveries = []
     for row in rows:
@@ -185,6 +198,7 @@ def assess_recoveries(rows: Sequence[AffectedEnvironment]) -> list[MeasuredRecov
             audit_events=[event for event in audit_events if event.incident_id == row.incident_id],
             user_report_times=[at for *key, at in reports if key == [row.incident_id, row.environment_id]],
             releases=releases[row.environment_id],
+            conditions=conditions[row.environment_id],
             concerns_data=any(incident.pk in data_ids for incident in (row.incident, *own_duplicates)),
             has_firing_alert=(row.incident_id, row.environment_id) in firing,
         )
@@ -196,7 +210,7 @@ def filter_unrecovered(rows: Sequence[AffectedEnvironment]) -> list[AffectedEnvi
     """Return the rows without a measured recovery. No query if each is still in breach."""
     # A run in progress may be restoring data, and its effects are stored only when it ends.
     settled = [row for row in rows if row.incident.state != IncidentState.ROLLING_BACK]
-    candidates = [row for row in settled if not observations.load(row.incident, row.environment_id).is_ongoing]
+    candidates = [row for row in settled if not row.is_in_breach]
     # Rows are compared by key, because a primary environment's may be unsaved.
     recovered = {
         (recovery.affected.incident_id, recovery.affected.environment_id)

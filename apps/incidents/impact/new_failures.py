@@ -6,6 +6,7 @@ recorded once, when it is observed, so it cannot undo a state that the incident 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -22,10 +23,9 @@ from apps.deployments.models import (
     VerificationState,
     build_purpose_filter,
 )
-from apps.health.models import Failure, ReleaseObservation
-from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
-from apps.health.periods import get_current_period
-from apps.health.samples import filter_measured
+from apps.health.models import Condition, ConditionKind, Failure, ReleaseObservation
+from apps.health.onset import may_be_unreported_deployment
+from apps.health.outages import was_passing
 from apps.health.samples.error_rate import MAX_FAILURE_GAP
 from apps.health.status import Health
 from apps.health.warning_kinds import WarningKind
@@ -36,8 +36,6 @@ from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock_corrections import corrected_time
 
-# In `Incident.recovery_observations`, beside the environments' entries, which earlier versions overwrite.
-STORAGE_KEY = "new_failures"
 DIAGNOSIS_KINDS = (events.IDENTIFIED.name, events.SUSPECTED.name, events.RECOVERY_HALTED.name)
 
 
@@ -50,7 +48,7 @@ class NewFailure(NamedTuple):
 
 def get_new_failure(incident: Incident, environment_id: UUID) -> NewFailure | None:
     """Return the environment's latest new failure, or None if it has had only the incident's first. No query."""
-    stored = incident.recovery_observations.get(STORAGE_KEY, {}).get(str(environment_id))
+    stored = incident.new_failures.get(str(environment_id))
     if stored is None:
         return None
     return NewFailure(datetime.fromisoformat(stored["started_at"]), datetime.fromisoformat(stored["detected_at"]))
@@ -90,22 +88,21 @@ def find_failed_release(row: AffectedEnvironment, health: Health) -> datetime | 
     return live_since if is_blamed and not _find_restoring_run(row, live) else None
 
 
-def find_returned_outage(row: AffectedEnvironment, health: Health) -> datetime | None:
-    """Return the start of failing checks that had passed around the last release or run, and were not recorded.
+def find_returned_outage(row: AffectedEnvironment, health: Health, breaches: Sequence[Condition]) -> datetime | None:
+    """Return the start of checks that began to fail after the last release or run, and were not recorded.
 
     This needs no stored recovery, which an alert or a warning can prevent.
     """
-    if not health.failing_path_breach:
+    outages = [breach for breach in breaches if breach.kind == ConditionKind.CHECKS]
+    onset = min((outage.since for outage in outages if outage.is_open), default=None)
+    if onset is None or not health.failing_path_breach:
         return None
-    environment, now = row.environment, database_now()
-    changed_at = max(filter(None, (environment.live_since, _find_fix_time(row))), default=None)
-    if changed_at is None or not _is_later(row, changed_at):
+    if any(not outage.is_open and onset - outage.last_seen_at <= MAX_FAILURE_GAP for outage in outages):
+        return None  # it continues the previous one
+    changed_at = max(filter(None, (row.environment.live_since, _find_fix_time(row))), default=None)
+    if changed_at is None or onset < changed_at or not _is_later(row, changed_at):
         return None
-    onset = find_first_failed_check(environment, changed_at, now)
-    had_passed = _had_passed_checks(environment, changed_at, onset) or _follows_passing_checks(environment, onset)
-    if not had_passed or may_be_unreported_deployment(environment, onset, now):
-        return None
-    return _find_start(row, onset)
+    return None if may_be_unreported_deployment(row.environment, onset, database_now()) else _find_start(row, onset)
 
 
 def record_relapse(row: AffectedEnvironment, onset: datetime, recovered_at: datetime) -> None:
@@ -156,8 +153,8 @@ def merge(duplicate: Incident, survivor: Incident, environment_id: UUID) -> None
 
 def _save(incident: Incident, environment_id: UUID, failure: NewFailure) -> None:
     stored = {"started_at": failure.started_at.isoformat(), "detected_at": failure.detected_at.isoformat()}
-    incident.recovery_observations.setdefault(STORAGE_KEY, {})[str(environment_id)] = stored
-    incident.save(update_fields=["recovery_observations"])
+    incident.new_failures[str(environment_id)] = stored
+    incident.save(update_fields=["new_failures"])
 
 
 def _resume_investigation(incident: Incident) -> None:
@@ -194,25 +191,13 @@ def _find_start(row: AffectedEnvironment, onset: datetime, recovered_at: datetim
     has_recovered = recovered_at is not None and recovered_at >= live_since
     if run := _find_restoring_run(row, live):
         is_undo = run.purpose.restores_known_fault
-        has_worked = has_recovered or (not is_undo and _had_passed_checks(environment, live_since, onset))
+        had_passed = onset - live_since > MAX_FAILURE_GAP and was_passing(environment, live_since, onset)
+        has_worked = has_recovered or (had_passed and not is_undo)
         return onset if has_worked and not run.is_still_worse else None
     if live.has_failed_verification:
         return live_since
     observations = ReleaseObservation.objects.filter(live_period__environment=environment, live_period__ended_at=None)
     return onset if has_recovered or observations.filter(state=VerificationState.VERIFIED).exists() else live_since
-
-
-def _had_passed_checks(environment: Environment, changed_at: datetime, onset: datetime) -> bool:
-    """Return whether checks passed after the change, for too long for the next failure to continue the previous one."""
-    since = max(changed_at, get_current_period(environment, database_now()).start)
-    rounds = filter_measured(since).filter(environment=environment, at__lt=onset, failures=0)
-    return onset - since > MAX_FAILURE_GAP and rounds.exists()
-
-
-def _follows_passing_checks(environment: Environment, onset: datetime) -> bool:
-    """Return whether every check passed just before, so that a release that fails at once continues no failure."""
-    rounds = filter_measured(onset - MAX_FAILURE_GAP).filter(environment=environment, at__lt=onset)
-    return rounds.aggregate(most=Max("failures"))["most"] == 0
 
 
 def _find_fix_time(row: AffectedEnvironment) -> datetime | None:

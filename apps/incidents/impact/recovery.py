@@ -1,18 +1,17 @@
 """When an incident's service recovered, and whether that met the recovery time objective (RTO).
 
-Recoveries and relapses are stored per environment when they are observed. The result is read from those, from users'
-marks and from the incident's end time, and never from its current state or health.
+A recovery is stored when the environment's conditions show it, because they expire. The result is read from that, from
+users' marks and from the incident's end time, and never from its current state or health.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
-from uuid import UUID
 
 from django.db import transaction
-from django.db.models import BooleanField, F, Func, Max, Min, Q, QuerySet, Value
+from django.db.models import Exists, Max, Min, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 from django.utils import timezone
 
@@ -20,32 +19,22 @@ from apps.core.clock import database_now
 from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_compiled_rows, process_batch
-from apps.deployments.models import PUBLIC_URL_SOURCE, REMEDY_PURPOSES, Environment, build_purpose_filter
-from apps.health.models import HOST_SOURCE, SMOKE_TEST_SOURCE
-from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
-from apps.health.path_types import PathState
-from apps.health.paths import find_last_failure, judge_paths
+from apps.deployments.models import REMEDY_PURPOSES, Environment, build_purpose_filter
+from apps.health.conditions import is_current, list_conditions
+from apps.health.models import Condition, ConditionKind
+from apps.health.onset import may_be_unreported_deployment
 from apps.health.periods import get_current_period
 from apps.health.run_outcome import match_helped
-from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, filter_measured, list_failure_times
-from apps.health.status import (
-    CERTIFICATE,
-    PROCESSES,
-    Health,
-    Measurement,
-    WarningKind,
-    get_health_by_environment,
-    get_recovery_health,
-)
+from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME
+from apps.health.status import Health, WarningKind, get_health_by_environment, get_recovery_health
 from apps.incidents import events
-from apps.incidents.impact import new_failures, observations, scope
+from apps.incidents.impact import new_failures, scope
+from apps.incidents.impact.breaches import is_breach
 from apps.incidents.impact.environment_status import get_firing_alerts
-from apps.incidents.impact.observations import Observation, get_recovery_time
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import SYSTEM, record_event
 
-OTHER_SOURCE = "other"
 OBSERVATION_AFTER_RESOLUTION = timedelta(days=1)
 
 
@@ -77,36 +66,26 @@ def list_unconfirmed_environments(incident: Incident) -> list[Environment]:
     """Return the environments of a monitored incident that have no recovery, and no breach whose end would show one."""
     if incident.state != IncidentState.MONITORING:
         return []
-    return [
-        row.environment
-        for row in scope.list_affected_environments(incident)
-        if not (
-            row.recovered_at or get_recovery_time(row) or observations.load(incident, row.environment_id).is_breached
-        )
-    ]
+    rows = scope.list_affected_environments(incident)
+    return [row.environment for row in rows if not (row.recovered_at or row.recovery_time or row.has_breach)]
 
 
 def _get_outage_end(row: AffectedEnvironment) -> datetime | None:
     """Return when the environment recovered. The incident's end time counts, unless it was still in breach then."""
-    incident = row.incident
-    recovered_at = get_recovery_time(row)
+    incident, recovered_at = row.incident, row.recovery_time
     if incident.resolved_at is None:
         return recovered_at
     if recovered_at:
         is_after_resolution = incident.marked_resolved_at and recovered_at > incident.marked_resolved_at
         return recovered_at if is_after_resolution else min(recovered_at, incident.resolved_at)
-    observation = observations.load(incident, row.environment_id)
-    return None if observation.is_breached and observation.affected_at <= incident.resolved_at else incident.resolved_at
+    return None if row.has_breach and row.affected_since <= incident.resolved_at else incident.resolved_at
 
 
 def get_observed_incidents() -> QuerySet[Incident]:
     """Return the open incidents, and those that were recently resolved during a breach."""
-    breach_path = Value("$.*.is_breached ? (@ == true)")
-    has_breach = Func(
-        F("recovery_observations"), breach_path, function="jsonb_path_exists", output_field=BooleanField()
-    )
+    in_breach = AffectedEnvironment.objects.filter(incident=OuterRef("pk"), has_breach=True, measured_recovery_at=None)
     is_recent = Q(resolved_at__gt=Now() - OBSERVATION_AFTER_RESOLUTION, merged_into=None)
-    return Incident.objects.active() | Incident.objects.filter(is_recent, has_breach)
+    return Incident.objects.active() | Incident.objects.filter(is_recent, Exists(in_breach))
 
 
 @periodic_task("record recoveries", interval_seconds=5, due=[get_observed_incidents])
@@ -127,229 +106,201 @@ def _fetch_incidents_with_environments() -> QuerySet[Incident]:
 
 
 def _record_health_changes(incidents: Sequence[Incident]) -> None:
-    """Read the health of all environments at once, and lock only the incidents for which it shows something new."""
-    environments = {environment for incident in incidents for environment in scope.get_environments(incident)}
-    healths = get_health_by_environment(environments)
-    for incident in incidents:
-        if any(_has_news(row, healths[row.environment_id]) for row in scope.list_affected_environments(incident)):
-            record_health(incident)
-
-
-def _has_news(row: AffectedEnvironment, health: Health) -> bool:
-    return bool(_observe(row, health) or new_failures.find_stuck_rollout(row) or _find_new_failure(row, health))
-
-
-def _find_new_failure(row: AffectedEnvironment, health: Health) -> datetime | None:
-    """Return the start of a new failure of the live release that no relapse will report."""
-    if started_at := new_failures.find_failed_release(row, health):
-        return started_at
-    return None if get_recovery_time(row) else new_failures.find_returned_outage(row, health)
+    """Read all environments at once, and lock only the incidents for which they show something new."""
+    changed = [evidence.row.incident for evidence in _iter_evidence(incidents) if evidence.has_news()]
+    for incident in dict.fromkeys(changed):
+        record_health(incident)
 
 
 @transaction.atomic
 def record_health(incident: Incident, *, is_resolving: bool = False) -> Incident:
-    """Lock and return the incident, after storing and logging any recovery or new failure that its health now shows.
+    """Lock and return the incident, after storing and logging any breach, recovery or new failure.
 
     A user who is resolving it confirms a recovery that has only just begun.
     """
     incident = scope.lock_incident(incident)
-    if incident.merged_into_id:
-        return incident
-    rows = scope.list_affected_environments(incident)
-    healths = get_health_by_environment([row.environment for row in rows])
-    for row in rows:
-        _record_environment_health(row, healths[row.environment_id], is_resolving=is_resolving)
+    if not incident.merged_into_id:
+        for evidence in _iter_evidence([incident], is_resolving=is_resolving):
+            evidence.record()
     return incident
 
 
-def _record_environment_health(row: AffectedEnvironment, health: Health, *, is_resolving: bool) -> None:
-    recovered_at = get_recovery_time(row)
-    observation = _observe(row, health, is_resolving=is_resolving)
-    if started_at := _find_new_failure(row, health):
-        new_failures.record(row, started_at)
-        # Only what shows this failure can show its end. A failed verification may exceed no threshold.
-        sources = _list_failing_sources(health)
-        observation = Observation(database_now(), is_breached=bool(sources), breached_sources=sources)
-    elif started_at := new_failures.find_stuck_rollout(row):  # the live release may still serve, so its recovery stands
-        new_failures.record(row, started_at)
-    if observation is None:
-        return
-    observations.save(row.incident, row.environment_id, observation)
-    incident, environment, name = row.incident, row.environment, str(row.environment)
-    if recovered_at:
-        onset = observation.affected_at
-        record_event(events.RELAPSED, environment, by=SYSTEM, incident=incident, occurred_at=onset, environment=name)
-        new_failures.record_relapse(row, onset, recovered_at)
-    elif observation.recovered_at:
-        record_event(events.RECOVERED, environment, by=SYSTEM, incident=incident, environment=name)
-
-
-def _observe(row: AffectedEnvironment, health: Health, *, is_resolving: bool = False) -> Observation | None:
-    """Return the environment's new observation, or None if its health shows nothing new."""
-    stored = observations.load(row.incident, row.environment_id)
-    recovered_at = get_recovery_time(row)
-    if row.incident.resolved_at and _get_outage_end(row):
-        return None
-    if sources := _list_failing_sources(health):
-        if stored.is_breached and not recovered_at:
-            sources |= stored.breached_sources
-            return None if sources == stored.breached_sources else replace(stored, breached_sources=sources)
-        affected_at = _find_breach_start(row, stored, health, is_resolving=is_resolving)
-        return Observation(affected_at, is_breached=True, breached_sources=sources) if affected_at else None
-    # Without measurements, only a user can confirm that a failure which just a smoke test showed is over.
-    is_confirmed = is_resolving and stored.breached_sources == {SMOKE_TEST_SOURCE}
-    if recovered_at or health.rules_out_recovery or not (health.fresh or is_confirmed):
-        return None
-    if stored.is_breached:
-        min_duration = timedelta() if is_resolving else MIN_RECOVERY_TIME
-        recovered_at = _find_measured_recovery(row.environment, stored, health, min_duration)
-    elif not health.has_warning(WarningKind.VERIFICATION_FAILED):  # nothing that is measured now showed that failure
-        recovered_at = _find_verified_fix(row, stored.affected_at)
-    if recovered_at is None or _has_firing_alert(row):
-        return None
-    if get_recovery_health(row.environment).has_warning(WarningKind.PAGE_CHANGED):
-        return None
-    if _has_restored_unmeasured_fault(row):  # so only the rollback's own breach has ended
-        return Observation(database_now()) if stored.is_breached else None
-    return Observation(stored.affected_at, recovered_at, is_inferred=not stored.is_breached)
-
-
-def _has_restored_unmeasured_fault(row: AffectedEnvironment) -> bool:
-    """Return whether the latest run is an undo, and the synthetic checks did not show the fault that it restored."""
-    environment = row.environment
-    if environment.live is None or not environment.live.rolled_back_by:  # saves a query
-        return False
-    runs = environment.rollbacks.filter(approved_at__gte=row.incident.started_at)  # a reverse relation
-    run = runs.filter(first_call_at__isnull=False).order_by("approved_at").last()
-    if run is None or not run.purpose.restores_known_fault or not run.is_target(environment.live):
-        return False
-    assert run.undoes_id is not None
-    undone = environment.rollbacks.get(pk=run.undoes_id).outcome
-    return undone is None or not undone.failing_before
-
-
-def _find_breach_start(
-    row: AffectedEnvironment, stored: Observation, health: Health, *, is_resolving: bool
-) -> datetime | None:
-    """Return the time to record for a new breach, or None if there is none. A deployment's downtime is no relapse."""
-    environment, now = row.environment, database_now()
-    recovered_at = get_recovery_time(row)
-    since = max(now - MAX_WINDOW, recovered_at or stored.affected_at)  # earlier failures are another outage's
-    has_other_breach = any(not failure.is_synthetic and failure.at > since for failure in health.failures)
-    if failed_at := health.smoke_test_failed_at:  # it stands, but a user's later mark overrules it
-        has_other_breach |= recovered_at is None or max(failed_at, environment.live_since or failed_at) > recovered_at
-    if recovered_at:
-        since = max(since, get_current_period(environment, now).start)
-    if not health.is_failing or not _was_failing(environment, since, now):
-        return now if has_other_breach else None
-    if recovered_at is None:
-        return now
-    if not has_other_breach and not is_resolving and may_be_unreported_deployment(environment, since, now):
-        return None
-    return find_first_failed_check(environment, max(recovered_at, row.recovered_at or recovered_at), now)
-
-
-def _was_failing(environment: Environment, since: datetime, until: datetime) -> bool:
-    """Return whether synthetic checks of any path were failing at the end of the period."""
-    verdicts = judge_paths(environment, max(since, until - MAX_WINDOW), until)
-    return any(verdict.state is PathState.FAILING for verdict in verdicts.values())
-
-
-def _list_failing_sources(health: Health) -> frozenset[str]:
-    """Return the sources that show a breach. A failed smoke test counts, because it rules out a recovery."""
-    sources = frozenset(_get_source(breach) for breach in health.breaches)
-    return sources | {SMOKE_TEST_SOURCE} if health.smoke_test_failed_at else sources
-
-
-def _get_source(breach: Measurement) -> str:
-    if breach.is_synthetic or breach.metric == CERTIFICATE:
-        return PUBLIC_URL_SOURCE
-    return HOST_SOURCE if breach.metric == PROCESSES else OTHER_SOURCE
-
-
-def _find_measured_recovery(
-    environment: Environment, stored: Observation, health: Health, min_duration: timedelta
-) -> datetime | None:
-    """Return the recovery time, once every source that showed the breach has been healthy for `min_duration`.
-
-    A source that reported the breach and then fell silent has not reported a recovery.
-    """
-    if any(not row.is_within_threshold and row.at > stored.affected_at - MAX_WINDOW for row in health.measurements):
-        return None
+def _iter_evidence(incidents: Sequence[Incident], *, is_resolving: bool = False) -> Iterator[_Evidence]:
+    rows = [row for incident in incidents for row in scope.list_affected_environments(incident)]
+    healths = get_health_by_environment({row.environment for row in rows})
     now = database_now()
-    settled_at = get_current_period(environment, now).start + min_duration
-    if stored.breached_sources & {OTHER_SOURCE, SMOKE_TEST_SOURCE} and now < settled_at:
-        return None
-    if HOST_SOURCE in stored.breached_sources:
-        host = environment.host_state
-        if not host.reports_processes or not host.is_current(now):
+    conditions = list_conditions(healths, min((row.incident.started_at for row in rows), default=now))
+    for row in rows:
+        if not (row.incident.resolved_at and _get_outage_end(row)):  # that result is final
+            own = [other for other in conditions[row.environment_id] if (other.until or now) >= row.affected_since]
+            yield _Evidence(row, healths[row.environment_id], list(filter(is_breach, own)), now, is_resolving)
+
+
+@dataclass(frozen=True)
+class _Evidence:
+    """An environment's health, and its breaches since it was last affected.
+
+    Health adds what no condition holds: whether anything is being measured, its warnings, and regressions in latency.
+    """
+
+    row: AffectedEnvironment
+    health: Health
+    breaches: Sequence[Condition]
+    now: datetime
+    is_resolving: bool
+
+    def has_news(self) -> bool:
+        stuck_at = new_failures.find_stuck_rollout(self.row)
+        return bool(stuck_at or self._find_new_failure() or self._find_onset() or self._find_recovery())
+
+    def record(self) -> None:
+        row, recovered_at = self.row, self.row.recovery_time
+        incident, environment, name = row.incident, row.environment, str(row.environment)
+        if started_at := self._find_new_failure():
+            new_failures.record(row, started_at)
+            # Only what shows this failure can show its end. A failed verification may exceed no threshold.
+            onset, has_breach = self.now, self._is_failing
+        else:
+            if started_at := new_failures.find_stuck_rollout(row):  # the live release may serve, so its recovery stands
+                new_failures.record(row, started_at)
+            onset, has_breach = self._find_onset(), True
+        if onset:
+            row.set_recovery(onset, None, has_breach=has_breach)
+            if recovered_at:
+                details = {"environment": name}
+                record_event(events.RELAPSED, environment, details, by=SYSTEM, incident=incident, occurred_at=onset)
+                new_failures.record_relapse(row, onset, recovered_at)
+        elif recovered_at := self._find_recovery():
+            if self._is_unmeasured():
+                withdraw(row)  # so that a user confirms the recovery
+            else:
+                row.set_recovery(row.affected_since, recovered_at, has_breach=row.has_breach)
+                record_event(events.RECOVERED, environment, by=SYSTEM, incident=incident, environment=name)
+
+    @property
+    def _is_failing(self) -> bool:
+        """A failed smoke test counts, because it rules out a recovery."""
+        return self.health.is_failing or self.health.smoke_test_failed_at is not None
+
+    def _find_new_failure(self) -> datetime | None:
+        """Return the start of a new failure of the live release that no relapse will report."""
+        row = self.row
+        if started_at := new_failures.find_failed_release(row, self.health):
+            return started_at
+        return None if row.recovery_time else new_failures.find_returned_outage(row, self.health, self.breaches)
+
+    def _find_onset(self) -> datetime | None:
+        """Return the time to record for a first breach or a relapse. A deployment's downtime is no relapse."""
+        row, health, environment = self.row, self.health, self.row.environment
+        recovered_at = row.recovery_time and max(row.recovery_time, row.recovered_at or row.recovery_time)
+        if not self._is_failing or (row.has_breach and not recovered_at):
             return None
-        if host.predates(settled_at):
-            return None  # the processes of a new release have not had time to crash
-    if PUBLIC_URL_SOURCE not in stored.breached_sources:
-        return now
-    checked_at = next((row.at for row in health.fresh if row.is_synthetic), None)
-    if checked_at is None:
-        return None
-    # Health starts afresh with each release, so one clean round can follow the failures.
-    failed_at = find_last_failure(environment, now - 2 * MIN_RECOVERY_TIME, now)
-    if failed_at is None:
-        return now
-    first_clean = environment.probe_rounds.filter(at__gt=failed_at, requests__gt=0).order_by("at").first()
-    if first_clean is None or checked_at - failed_at < min_duration:
-        return None
-    return max(first_clean.at, stored.affected_at) if stored.breached_sources == {PUBLIC_URL_SOURCE} else now
+        since = recovered_at or row.affected_since
+        has_other_breach = any(not failure.is_synthetic and failure.at > since for failure in health.failures)
+        if failed_at := health.smoke_test_failed_at:  # it stands, but a user's later mark overrules it
+            has_other_breach |= not recovered_at or max(failed_at, environment.live_since or failed_at) > since
+        outages = [
+            breach
+            for breach in self.breaches
+            if breach.kind == ConditionKind.CHECKS
+            and breach.last_seen_at > since
+            and is_current(breach, environment, self.now)
+        ]
+        if not outages:
+            return self.now if has_other_breach else None
+        if not recovered_at:
+            return outages[0].last_seen_at
+        if not (has_other_breach or self.is_resolving) and may_be_unreported_deployment(environment, since, self.now):
+            return None
+        return outages[0].since if outages[0].since > since else outages[0].last_seen_at
+
+    def _find_recovery(self) -> datetime | None:
+        row, health = self.row, self.health
+        if row.recovery_time or self._is_failing or health.rules_out_recovery:
+            return None
+        # Without measurements, only a user can confirm that a failure which just a smoke test showed is over.
+        if not (health.fresh or (self.is_resolving and row.has_breach)) or not all(map(self._is_over, self.breaches)):
+            return None
+        recovered_at = self._find_end_of_breach() if row.has_breach else self._find_verified_fix()
+        if recovered_at is None or get_firing_alerts(row.incident).filter(environment=row.environment_id).exists():
+            return None
+        if get_recovery_health(row.environment).has_warning(WarningKind.PAGE_CHANGED):
+            return None
+        return recovered_at if row.has_breach or not self._is_unmeasured() else None
+
+    def _is_over(self, breach: Condition) -> bool:
+        """A breach that fell silent stays open. A user who resolves the incident need not wait for a clean minute."""
+        if breach.is_open and self.is_resolving and breach.kind == ConditionKind.CHECKS:
+            return any(check.is_synthetic and check.at > breach.last_seen_at for check in self.health.fresh)
+        return not breach.is_open
+
+    def _find_end_of_breach(self) -> datetime | None:
+        row = self.row
+        since = row.affected_since - MAX_WINDOW
+        if any(not reading.is_within_threshold and reading.at > since for reading in self.health.measurements):
+            return None  # its source fell silent
+        if self.breaches and all(breach.kind == ConditionKind.CHECKS for breach in self.breaches):
+            return max(breach.until if breach.until and breach.has_recovered else self.now for breach in self.breaches)
+        # A new release's processes and metrics have not had time to fail.
+        settled_at = get_current_period(row.environment, self.now).start + MIN_RECOVERY_TIME
+        has_crashed = any(breach.kind == ConditionKind.PROCESS for breach in self.breaches)
+        is_settled = self.now >= settled_at and not (has_crashed and row.environment.host_state.predates(settled_at))
+        return self.now if is_settled or self.is_resolving else None
+
+    def _find_verified_fix(self) -> datetime | None:
+        """Return when the environment was measured as healthy after a successful run that ended a measured failure.
+
+        No breach is stored, so the failure must show in an alert, the run's outcome or a condition during the run.
+        Checks that never failed say nothing about the incident.
+        """
+        row = self.row
+        # No run has started, unless a new failure in another environment took the incident back to this state.
+        has_no_run = row.incident.state == IncidentState.INVESTIGATING and not scope.spans_environments(row.incident)
+        if has_no_run or self.health.has_warning(WarningKind.VERIFICATION_FAILED):
+            return None
+        runs = scope.get_runs_with_duplicates(row.incident).filter(environment=row.environment_id, state="succeeded")
+        runs = runs.filter(build_purpose_filter(*REMEDY_PURPOSES), finished_at__gt=row.affected_since)
+        runs = runs.exclude(stages__state="failed")
+        times = runs.aggregate(started_at=Min("first_call_at"), fixed_at=Max("finished_at"))
+        if (fixed_at := times["fixed_at"]) is None:
+            return None
+        started_at = times["started_at"] or fixed_at
+        alerts = row.incident.alerts.filter(environment=row.environment_id, ended_at__gt=row.affected_since)
+        was_failing = any(
+            breach.last_seen_at > row.affected_since and breach.since <= started_at <= (breach.until or self.now)
+            for breach in self.breaches
+        )
+        if not (was_failing or alerts.exists() or runs.filter(match_helped()).exists()):
+            return None
+        measured_at: datetime = max(fixed_at, *(reading.at for reading in self.health.fresh))
+        return measured_at
+
+    def _is_unmeasured(self) -> bool:
+        """Return whether the failing subject is no longer checked, or an undo restored a fault that no check showed."""
+        environment = self.row.environment
+        if any(breach.was_removed for breach in self.breaches):
+            return True
+        if environment.live is None or not environment.live.rolled_back_by:  # saves a query
+            return False
+        runs = environment.rollbacks.filter(approved_at__gte=self.row.incident.started_at)  # a reverse relation
+        run = runs.filter(first_call_at__isnull=False).order_by("approved_at").last()
+        if run is None or not run.purpose.restores_known_fault or not run.is_target(environment.live):
+            return False
+        assert run.undoes_id is not None
+        undone = environment.rollbacks.get(pk=run.undoes_id).outcome
+        return undone is None or not undone.failing_before
 
 
-def _has_firing_alert(row: AffectedEnvironment) -> bool:
-    return get_firing_alerts(row.incident).filter(environment=row.environment_id).exists()
-
-
-def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datetime | None:
-    """Return when the environment was measured as healthy after a successful run that ended a measured failure.
-
-    No breach is stored, so the failure must show in an alert, the run's outcome or the checks before the run. Checks
-    that never failed say nothing about the incident.
-    """
-    # No run has started, unless a new failure in another environment took the incident back to this state.
-    if row.incident.state == IncidentState.INVESTIGATING and not scope.spans_environments(row.incident):
-        return None
-    runs = scope.get_runs_with_duplicates(row.incident).filter(environment=row.environment_id, state="succeeded")
-    runs = runs.filter(build_purpose_filter(*REMEDY_PURPOSES), finished_at__gt=affected_at)
-    runs = runs.exclude(stages__state="failed")
-    times = runs.aggregate(started_at=Min("first_call_at"), fixed_at=Max("finished_at"))
-    fixed_at: datetime | None = times["fixed_at"]
-    if fixed_at is None:
-        return None
-    alerts = row.incident.alerts.filter(environment=row.environment_id)
-    now = database_now()
-    alerts_ended_at: datetime | None = alerts.aggregate(at=Max("ended_at"))["at"]
-    if not (
-        (alerts_ended_at and alerts_ended_at > affected_at)
-        or runs.filter(match_helped()).exists()
-        or _was_failing(row.environment, affected_at, times["started_at"] or fixed_at)
-    ):
-        return None
-    since = min(max(fixed_at, alerts_ended_at or fixed_at), now)
-    since = max([since, *list_failure_times(row.environment, since, now)])
-    clean_rounds = filter_measured(since).filter(environment=row.environment_id, failures=0)
-    return clean_rounds.order_by("at").values_list("at", flat=True).first() or now
-
-
-def withdraw(incident: Incident, environment_id: UUID, *, is_breached: bool = False) -> None:
+def withdraw(row: AffectedEnvironment, *, is_alert: bool = False) -> None:
     """Record a user's or an alert's report that the environment is affected again. The incident must be locked."""
-    sources = observations.load(incident, environment_id).breached_sources
-    observation = Observation(database_now(), is_breached=is_breached or bool(sources), breached_sources=sources)
-    observations.save(incident, environment_id, observation)
+    row.set_recovery(database_now(), None, has_breach=is_alert)
 
 
 def withdraw_inferred(incident: Incident) -> None:
     """Stop counting the runs so far as evidence of a recovery. The incident must be locked."""
     for row in scope.list_affected_environments(incident):
-        stored = observations.load(incident, row.environment_id)
-        is_measured = stored.is_breached or (stored.recovered_at and not stored.is_inferred)
-        if not is_measured and not row.recovered_at:
-            withdraw(incident, row.environment_id)
+        if not row.has_breach and not row.recovered_at:
+            withdraw(row)
 
 
 def withdraw_on_reopening(incident: Incident) -> None:
@@ -358,20 +309,15 @@ def withdraw_on_reopening(incident: Incident) -> None:
         incident.affected_environments.update(recovered_at=None)
     for row in scope.list_affected_environments(incident):
         if not row.recovered_at:
-            withdraw(incident, row.environment_id)
+            withdraw(row)
 
 
-def merge_observations(duplicate: Incident, survivor: Incident, environment_id: UUID, *, is_shared: bool) -> None:
-    """Give the locked survivor the later recovery of the two, unless either was affected after that."""
-    sources = [duplicate, survivor] if is_shared else [duplicate]
-    stored = [observations.load(source, environment_id) for source in sources]
-    affected_at = max(observation.affected_at for observation in stored)
-    recovered_at = max(filter(None, (observation.recovered_at for observation in stored)), default=None)
-    is_inferred = any(observation.is_inferred and observation.recovered_at == recovered_at for observation in stored)
-    is_breached = any(
-        observation.is_breached and not source.resolved_at for source, observation in zip(sources, stored, strict=True)
-    )
-    breached_sources = frozenset(name for observation in stored for name in observation.breached_sources)
-    merged = Observation(affected_at, recovered_at, is_breached, is_inferred, breached_sources)
-    observations.save(survivor, environment_id, merged)
-    new_failures.merge(duplicate, survivor, environment_id)
+def merge_recoveries(survivor: AffectedEnvironment, sources: Sequence[AffectedEnvironment]) -> None:
+    """Save the locked survivor with the latest recovery of the sources, unless one was affected after that."""
+    affected_at = max(row.affected_since for row in sources)
+    recovered = [row for row in sources if row.measured_recovery_at and row.measured_recovery_at >= affected_at]
+    recovered_at = max(filter(None, (row.measured_recovery_at for row in recovered)), default=None)
+    is_in_breach = any(row.is_in_breach and not row.incident.resolved_at for row in sources)
+    has_breach = all(row.has_breach for row in recovered) if recovered else is_in_breach
+    survivor.set_recovery(affected_at, recovered_at, has_breach=has_breach)
+    new_failures.merge(sources[0].incident, survivor.incident, survivor.environment_id)

@@ -20,7 +20,7 @@ from apps.deployments.models import Environment, Service
 from apps.deployments.services import require_active
 from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
-from apps.incidents.impact import impact_history, observations
+from apps.incidents.impact import impact_history
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.timeline.audit_log import record_event
@@ -159,12 +159,12 @@ def add_environments(
     for environment in added:
         require_can_affect(current, environment, by=by)
         impact = clean_impact(impacts.get(environment.pk, ""))
-        AffectedEnvironment.objects.create(
+        row = AffectedEnvironment.objects.create(
             organisation_id=current.organisation_id, incident=current, environment=environment, impact=impact
         )
         if current.resolved_at:  # a correction after the fact, so it shares the primary environment's history
             impact_history.copy_environment(current, current.environment_id, environment.pk, impact)
-            observations.copy_environment(current, list_affected_environments(current)[0], environment.pk)
+            copy_recovery(list_affected_environments(current)[0], row)
         record_event(
             events.ENVIRONMENT_ADDED, environment, by=by, incident=current, environment=str(environment), impact=impact
         )
@@ -190,6 +190,10 @@ def clean_impact(impact: str) -> str:
     if impact and impact not in ImpactLevel.values:
         raise InvalidInputError(f"Impact must be one of: {', '.join(ImpactLevel.values)}.", field="impact")
     return impact
+
+
+def copy_recovery(source: AffectedEnvironment, target: AffectedEnvironment) -> None:
+    target.set_recovery(source.affected_since, source.recovery_time, has_breach=source.has_breach)
 
 
 def lock_incident(incident: Incident) -> Incident:

@@ -19,7 +19,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.incidents import events
 from apps.incidents.duplicates import raise_if_merged
-from apps.incidents.impact import impact_history, new_failures, observations, recovery, scope
+from apps.incidents.impact import impact_history, new_failures, recovery, scope
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment
 from apps.incidents.impact.reports import record_report
@@ -69,7 +69,7 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     was_recovered = row.recovered_at is not None
     is_recovered = was_recovered if change.recovered is None else change.recovered
     recovery_changed = is_recovered != was_recovered
-    is_inferred = observations.load(row.incident, row.environment_id).is_inferred
+    is_inferred = row.measured_recovery_at is not None and not row.has_breach
     has_fix_failed = change.recovered is False and is_inferred and not row.incident.resolved_at
     if impact == row.impact and not recovery_changed and not has_fix_failed:
         return
@@ -90,14 +90,14 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
         impact_history.checkpoint(incident)
     if impact != row.impact:
         row.impact, row.is_impact_inherited = impact, False
-    recovered_at = observations.get_recovery_time(row)
+    recovered_at = row.recovery_time
     if recovery_changed:
         row.recovered_at = (change.recovered_at or database_now()) if is_recovered else None
     row.save()
     if recovery_changed:
         record_report(incident)
     if is_affected_again or has_fix_failed:
-        recovery.withdraw(incident, environment.pk)
+        recovery.withdraw(row)
     has_just_recovered = recovery_changed and is_recovered
     event_kind = events.ENVIRONMENT_RECOVERED if has_just_recovered else events.IMPACT_CHANGED
     label = ImpactLevel(row.effective_impact).label.lower()
@@ -148,17 +148,16 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
     incident.save(update_fields=["environment", "service"])
     if not was_already_affected:  # it takes over the old primary's history and, below, its current impact
         impact_history.copy_environment(incident, previous_environment.pk, environment.pk)
-        if incident.resolved_at:
-            observations.copy_environment(incident, old_primary_row, environment.pk)
-    record_event(events.MOVED, environment, by=by, incident=incident, environment=str(environment))
-
-    if old_primary_row.impact and not was_already_affected:
-        incident.affected_environments.create(
+        new_primary_row = incident.affected_environments.create(
             organisation_id=incident.organisation_id,
             environment=environment,
             impact=old_primary_row.impact,
             is_impact_inherited=old_primary_row.is_impact_inherited,
         )
+        if incident.resolved_at:
+            scope.copy_recovery(old_primary_row, new_primary_row)
+    record_event(events.MOVED, environment, by=by, incident=incident, environment=str(environment))
+
     keeps_old_primary = was_already_affected or _list_unfinished_runs(incident, previous_environment)
     if keeps_old_primary:
         old_primary_row.save()  # a primary environment may have no stored row, but an additional one needs one
@@ -224,8 +223,8 @@ def mark_affected_again(incident: Incident, environment: Environment, *, by: Act
         set_impacts(incident, [ImpactChange(environment, recovered=False)], by=by)
     elif row is None or incident.resolved_at:
         return
-    elif recovered_at := observations.get_recovery_time(row):
-        recovery.withdraw(incident, environment.pk, is_breached=is_alert)
+    elif recovered_at := row.recovery_time:
+        recovery.withdraw(row, is_alert=is_alert)
         record_event(events.RELAPSED, environment, by=by, incident=incident, environment=str(environment))
         new_failures.record_relapse(row, database_now(), recovered_at)
     elif not is_alert:  # an alert does not say which release it measured

@@ -36,7 +36,7 @@ from apps.incidents.causes import release_evidence
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.reassessments import retain_assessment
-from apps.incidents.impact.recovery import merge_observations
+from apps.incidents.impact.recovery import merge_recoveries
 from apps.incidents.impact.reports import record_report
 from apps.incidents.lifecycle import corrections, fields, operations
 from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
@@ -437,9 +437,8 @@ def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
             survivor_row.impact = "" if impact == default_impact else impact
             survivor_row.is_impact_inherited = not duplicate_row.has_stated_impact
         survivor_row.recovered_at = recovered_at
-        survivor_row.save()
-        # `preview.survivor` still has its own start time.
-        merge_observations(duplicate, preview.survivor, duplicate_row.environment_id, is_shared=is_affected_by_both)
+        survivor_row.affected_at = survivor_row.affected_at or preview.survivor.started_at  # its own start time
+        merge_recoveries(survivor_row, [duplicate_row, survivor_row] if is_affected_by_both else [duplicate_row])
     _merge_components_and_clients(duplicate, survivor)
 
 

@@ -1,5 +1,7 @@
 """The environments, components and clients that an incident affects, and how badly."""
 
+from datetime import datetime
+
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
@@ -38,6 +40,10 @@ class AffectedEnvironment(OrganisationRow):
     # A merge set `impact` from the duplicate's severity, so no one stated it.
     is_impact_inherited = models.BooleanField(default=False, db_default=False)
     recovered_at = models.DateTimeField(null=True)  # set if it recovered before the incident was resolved
+    # Write these three through `set_recovery`. They outlive the conditions, because RTO reports read them.
+    affected_at = models.DateTimeField(null=True)  # its latest breach or report of impact, which voids earlier marks
+    has_breach = models.BooleanField(default=False, db_default=False)  # seen since then, so its end is the recovery
+    measured_recovery_at = models.DateTimeField(null=True)
 
     objects = AffectedEnvironmentManager()
 
@@ -54,6 +60,20 @@ class AffectedEnvironment(OrganisationRow):
         return self.environment_id == self.incident.environment_id
 
     @property
+    def affected_since(self) -> datetime:
+        return self.affected_at or self.incident.started_at
+
+    @property
+    def is_in_breach(self) -> bool:
+        return self.has_breach and self.measured_recovery_at is None
+
+    @property
+    def recovery_time(self) -> datetime | None:
+        """When it was first measured or marked as recovered since it was last affected."""
+        times = (self.measured_recovery_at, self.recovered_at)
+        return min((time for time in times if time and time >= self.affected_since), default=None)
+
+    @property
     def has_stated_impact(self) -> bool:
         return bool(self.impact) and not self.is_impact_inherited
 
@@ -61,6 +81,11 @@ class AffectedEnvironment(OrganisationRow):
     def effective_impact(self) -> str:
         """The impact that was set, or else the one implied by the incident's severity."""
         return self.impact or IMPACT_BY_SEVERITY[self.incident.severity]
+
+    def set_recovery(self, affected_at: datetime, recovered_at: datetime | None, *, has_breach: bool) -> None:
+        """Save the row with these values. The incident must be locked."""
+        self.affected_at, self.measured_recovery_at, self.has_breach = affected_at, recovered_at, has_breach
+        self.save()
 
 
 class RetainedAssessmentQuerySet(models.QuerySet["RetainedAssessment"]):

@@ -158,7 +158,7 @@ class Incident(OrganisationRow):
     # Read and write these two through the `impact_history` module.
     impact_history = models.JSONField(default=list, db_default=[])
     impact_changed_at = models.DateTimeField(null=True)
-    recovery_observations = models.JSONField(default=dict, db_default={})  # see the `recovery` module
+    new_failures = models.JSONField(default=dict, db_default={})  # see the `new_failures` module
     rto_minutes = models.PositiveIntegerField(null=True)  # set on resolution, except by earlier versions
 
     objects = IncidentQuerySet.as_manager()
@@ -267,4 +267,4 @@ class Incident(OrganisationRow):
         return reverse("incidents:incident", args=[self.pk])
 
     def list_additional_environment_ids(self) -> list[UUID]:
-        return [row.environment_id for row in self.affected_environments.all()]
+        return [row.environment_id for row in self.affected_environments.all() if not row.is_primary]

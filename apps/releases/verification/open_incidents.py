@@ -13,7 +13,7 @@ from django.db.models import Q, QuerySet
 from apps.core.compiled_queries import compiled_query
 from apps.incidents.causes import select_impact_end
 from apps.incidents.impact import BlindSpot, MeasuredRecovery, assess_recoveries, list_affected_environments
-from apps.incidents.models import AffectedEnvironment, Incident
+from apps.incidents.models import Incident
 
 
 @dataclass(frozen=True)
@@ -38,9 +38,11 @@ def list_overlaps(environment_id: UUID, start: datetime, end: datetime) -> list[
     """Return the incidents that began by `end` and that no user had ended by `start`. One query if none is open."""
     incidents = _fetch_overlapping(environment_id, start, end)
     rows = [
-        AffectedEnvironment(incident=incident, environment_id=environment_id)
+        row
         for incident in incidents
         if incident.impact_end is None
+        for row in list_affected_environments(incident)
+        if row.environment_id == environment_id
     ]
     recoveries = {recovery.affected.incident_id: recovery for recovery in assess_recoveries(rows)}
     return [IncidentOverlap(incident, incident.impact_end, recoveries.get(incident.pk)) for incident in incidents]

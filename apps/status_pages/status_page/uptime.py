@@ -160,8 +160,6 @@ def _get_incident_disruptions(
             "impact_changed_at",
             "declared_at",
             "privacy_at_risk",
-            "recovery_observations",
-            "merged_at",
         )
     )
 

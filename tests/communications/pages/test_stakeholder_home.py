@@ -12,8 +12,6 @@ from apps.accounts import grants
 from apps.accounts.models import Grant
 from apps.accounts.permission_codes import SEE
 from apps.incidents import lifecycle
-from apps.incidents.impact import observations
-from apps.incidents.impact.observations import Observation
 from apps.status_pages.models import StatusPage
 from apps.status_pages.status_page import public_page
 from apps.status_pages.updates.lifecycle import post_update
@@ -21,6 +19,7 @@ from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.communications.support.public import amy, open_status_page
 from tests.communications.support.subscribing import mail
 from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.incidents.support.recoveries import store_recovery
 
 __all__ = ["amy", "mail", "open_status_page"]
 
@@ -103,7 +102,7 @@ def test_every_page_shows_the_same_state(
 ):
     incident = lifecycle.start_recovery(IncidentFactory(environment=environment, externally_visible=True))
     if has_failure_ended:
-        observations.save(incident, environment.pk, Observation(incident.started_at, recovered_at=timezone.now()))
+        store_recovery(incident, timezone.now())
     if has_other_incident:
         IncidentFactory(environment=environment, severity="P3", externally_visible=True)
     browser = browser_for(stella)

@@ -6,12 +6,11 @@ import pytest
 from django.db.models import F
 
 from apps.core.clock import frozen_at
-from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
 from apps.incidents import events, lifecycle
 from apps.incidents.causes import get_present_failure
-from apps.incidents.impact import add_environments, observations
-from apps.incidents.impact.observations import Observation
+from apps.incidents.impact import add_environments
 from apps.incidents.impact.recovery import record_health
 from apps.incidents.models import Incident
 from apps.releases.targets import TargetStatus, get_eligibility
@@ -21,6 +20,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.public_url import record_probe_hour
 from tests.incidents.factories import IncidentFactory, create_production_environment, create_responder_for
+from tests.incidents.support.recoveries import get_row, store_breach
 from tests.support.clients import sign_in
 from tests.timeline.consuming import consuming_events
 
@@ -33,13 +33,11 @@ def declare_incident(team, **fields):
 
 
 def start_failure(team, incident):
-    breach = Observation(team.now, is_breached=True, breached_sources=frozenset({PUBLIC_URL_SOURCE}))
-    observations.save(incident, team.environment.pk, breach)
+    store_breach(incident, team.now)
 
 
 def end_failure(team, incident):
-    affected_at = observations.load(incident, team.environment.pk).affected_at
-    observations.save(incident, team.environment.pk, Observation(affected_at, recovered_at=team.now))
+    store_breach(incident, get_row(incident).affected_since, team.now)
     with consuming_events(), frozen_at(team.now):
         record_event(events.RECOVERED, team.environment, by=SYSTEM, incident=incident, environment="production")
 

@@ -20,7 +20,6 @@ from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.health.models import ProbeRound
 from apps.health.samples import Readings
 from apps.incidents import lifecycle as incidents
-from apps.incidents.impact import observations
 from apps.incidents.impact.recovery import get_recovery, record_health
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
@@ -51,6 +50,7 @@ from rollback_portal.client.watching import run_lines
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.client.support.command_line import run_cli
+from tests.incidents.support.recoveries import get_row
 from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
@@ -242,7 +242,7 @@ def test_passing_checks_after_an_undo_are_a_recovery_only_if_they_showed_the_fau
             page = sign_in(scenario.rae).get(undo.get_absolute_url()).text
 
     assert bool(get_recovery(incident).recovered_at) is (before == FAULTY)
-    assert not observations.load(incident, run.environment_id).is_breached
+    assert not get_row(incident).is_in_breach
     assert "data-result>" in page
     assert reverse("incidents:resolve", args=[incident.pk]) not in page
 
