@@ -31,8 +31,8 @@ IMPACT_CHANGED = register_event_kind("incident.impact_changed", "{actor} set the
 ENVIRONMENT_RECOVERED = register_event_kind(
     "incident.environment_recovered", "{actor} marked {environment} as recovered"
 )
-RECOVERED = register_event_kind("incident.recovered", "{environment} recovered and is within its thresholds")
-RELAPSED = register_event_kind("incident.relapsed", "{environment} is affected again after it had recovered")
+RECOVERED = register_event_kind("incident.recovered", "{environment} recovered")
+RELAPSED = register_event_kind("incident.relapsed", "{environment} was affected again")
 FAILURE_DETECTED = register_event_kind("incident.failure_detected", "New failure in {environment}")
 SCOPE_EVENT_KINDS = frozenset(
     kind.name for kind in (MOVED, ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, IMPACT_CHANGED, ENVIRONMENT_RECOVERED)
@@ -64,13 +64,11 @@ NOTE_BACKDATED = register_event_kind("incident.recalled", "{actor} added a backd
 NOTE_CORRECTED = register_event_kind("incident.note_corrected", "{actor} edited a note: {note}")
 FILES_ADDED = register_event_kind("incident.files_added", "{actor} attached files to a note: {names}")
 CLOSED = register_event_kind("incident.closed", "{actor} closed the incident{because}")
-RECOVERY_STARTED = register_event_kind("incident.recovery_begun", "A fix is being applied", "stakeholder")
+RECOVERY_STARTED = register_event_kind("incident.recovery_begun", "Mitigation started", "stakeholder")
 RECOVERY_HALTED = register_event_kind("incident.recovery_halted", "Mitigation stopped: {reason}")
-MONITORING_STARTED = register_event_kind(
-    "incident.monitored", "A fix has been applied, and the service is being monitored", "stakeholder"
-)
+MONITORING_STARTED = register_event_kind("incident.monitored", "Monitoring started", "stakeholder")
 INVESTIGATION_RESUMED = register_event_kind(
-    "incident.investigation_resumed", "A further problem is being investigated", "stakeholder"
+    "incident.investigation_resumed", "The investigation resumed", "stakeholder"
 )
 RESOLVED_WHILE_UNHEALTHY = register_event_kind(
     "incident.resolved_anyway", "{actor} resolved the incident while a threshold was exceeded: {broken}"

@@ -142,8 +142,8 @@ def _draft_causes(incident: Incident) -> str:
         changes = describe_changes(suspect)
         author_suffix = f" by {suspect.author}" if suspect.author else ""
         changes_suffix = f" ({changes})" if changes else ""
-        summary = suspect.summary or "no summary"
-        paragraphs.append(f"Release {suspect.version}{author_suffix}: {summary}{changes_suffix}.")
+        summary_suffix = f": {suspect.summary}" if suspect.summary else ""
+        paragraphs.append(f"Release {suspect.version}{author_suffix}{summary_suffix}{changes_suffix}.")
     paragraphs += list_reported_causes(incident)
     return "\n\n".join(paragraphs)
 

@@ -16,7 +16,7 @@ S = IncidentState
 # Public description of each incident phase, which holds whatever the run does.
 PHASES = {
     S.INVESTIGATING: "We are investigating this issue.",
-    S.IDENTIFIED: "We have identified the cause and are working on a fix.",
+    S.IDENTIFIED: "We have identified the cause.",
     S.ROLLING_BACK: "We are working to restore the service.",
     S.MONITORING: "We are monitoring the results.",
     S.RESOLVED: "This incident has been resolved.",
@@ -95,7 +95,6 @@ MILESTONES = {
     "reopened": ("Reopened", "This incident has been reopened. We are investigating."),
     "merged": ("Merged", "This incident was combined with another report of the same issue."),
 }
-STILL_OPEN = "The incident is still open."
 
 # Labels for the status of one component, now and on a day of its history.
 PARTS = {
@@ -158,7 +157,6 @@ MORE = "more"
 AS_OF = "As of"
 GENERIC_INCIDENT_TITLE = "Issue affecting {part}"
 UPDATES_TO_FOLLOW = "Updates will be posted here."
-MONITORING_FIX = "We have applied a fix and are monitoring the results."
 SUBSCRIBE_TO_INCIDENT = "Subscribe to this incident"
 LAST_OPERATIONAL = "Last confirmed operational:"
 MAINTENANCE = "Scheduled maintenance"

@@ -79,7 +79,7 @@ def build_default_opening(incident: Incident, since: datetime) -> PublicEntry:
     phase = IncidentState.INVESTIGATING if incident.resolved_at else IncidentState(incident.state)
     if phase == IncidentState.ROLLING_BACK:  # only a posted update discloses a rollback, which may have no known cause
         phase = IncidentState.INVESTIGATING
-    text = status_labels.MONITORING_FIX if phase == IncidentState.MONITORING else status_labels.PHASES[phase]
+    text = status_labels.PHASES[phase]
     if not incident.resolved_at:
         text = f"{text} {status_labels.UPDATES_TO_FOLLOW}"
     return PublicEntry(incident.pk, phase, phase.label, text, since)

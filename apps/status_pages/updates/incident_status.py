@@ -18,7 +18,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment
 from apps.health.samples import FailureRate, get_failure_rates
-from apps.incidents.causes import get_present_failure, rank_suspects
+from apps.incidents.causes import get_present_failure, list_causes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import (
     OPERATIONAL,
@@ -36,7 +36,7 @@ from apps.incidents.page import format_error_rate
 from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
-from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STAGES, STILL_OPEN
+from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STAGES
 from apps.status_pages.updates.instructions import Notices, collect_notices, get_instructing_updates
 from apps.status_pages.updates.measured_impact import WORST_FIRST, apply_error_rates
 from apps.status_pages.updates.milestones import (
@@ -346,7 +346,7 @@ def _describe_setback(incident: Incident, milestones: list[Milestone]) -> str:
         if _was_resolved_while_failing(milestones):
             return ENDED_WHILE_FAILING
     elif latest and latest.name in SETBACKS:
-        return f"{latest.text} {STILL_OPEN}"
+        return latest.text
     return ""
 
 
@@ -359,9 +359,8 @@ def _get_suspect_release(incident: Incident) -> Deployment | None:
     """Return the release to mark on the chart, or None while the cause is still being investigated."""
     if incident.state == IncidentState.INVESTIGATING:
         return None
-    return next(
-        (suspect.deployment for suspect in rank_suspects(incident.environment, get_present_failure(incident))), None
-    )
+    causes = list_causes(incident.environment, get_present_failure(incident))
+    return causes[0].deployment if causes else None
 
 
 def _get_failure_rates(incident: Incident, chart: ChartData, now: datetime) -> dict[UUID, FailureRate]:
