@@ -275,8 +275,9 @@ def test_crash_loop_recovers_only_once_the_process_stays_up(environment, inciden
 
 
 def test_first_report_on_the_next_release_is_no_recovery(environment, incident):
-    report_worker(environment, is_crashing=True)
-    assert observe_recovery(incident) is None
+    report_worker(environment, is_crashing=True, ago=85)
+    with frozen_at(seconds_ago(85)):
+        assert observe_recovery(incident) is None
     deploy(environment, "v2", ago=80)
     record_rounds(environment, "...")
     report_worker(environment, is_crashing=False, ago=70)

@@ -1,11 +1,15 @@
 """When measurements may stand in for an open incident's resolution."""
 
+from dataclasses import asdict
+
 import pytest
 import time_machine
 
 from apps.core.clock import frozen_at
 from apps.detection.alarms.user_reports import create_report
 from apps.detection.models import UserReport
+from apps.health.conditions import TriggerFigures
+from apps.health.models import ConditionKind
 from apps.incidents import lifecycle
 from apps.incidents.impact import (
     BlindSpot,
@@ -137,6 +141,25 @@ def test_alert_alone_is_not_measured(environment):
     store_recovery(incident, seconds_ago(3000))
 
     assert assess(incident).blind_spot == BlindSpot.NOT_MEASURED
+
+
+@pytest.mark.parametrize(
+    ("is_warning", "counts_reports", "blind_spot"),
+    [(False, False, None), (True, False, BlindSpot.NOT_MEASURED), (False, True, BlindSpot.NOT_MEASURED)],
+)
+def test_trigger_counts_only_if_it_measures_a_breach(environment, is_warning, counts_reports, blind_spot):
+    incident = declare_earlier(environment, ago=3600)
+    figures = TriggerFigures("", "5xx", "5xx", "", is_warning=is_warning, counts_reports=counts_reports)
+    environment.conditions.create(
+        organisation=environment.organisation,
+        kind=ConditionKind.TRIGGER,
+        since=seconds_ago(3600),
+        last_seen_at=seconds_ago(3100),
+        until=seconds_ago(3000),
+        figures=asdict(figures),
+    )
+
+    assert assess(incident).blind_spot == blind_spot
 
 
 @pytest.mark.parametrize(("report_ago", "blind_spot"), [(3200, None), (2000, BlindSpot.IMPACT_REPORTED)])

@@ -118,7 +118,7 @@ def test_silence_is_no_recovery_although_another_release_is_live(incident, envir
 def test_removing_the_failing_check_needs_a_user_to_confirm_the_recovery(incident, environment):
     probe(environment, failed_rounds=2)
     lifecycle.monitor_fix(incident)
-    end_condition(environment.conditions.get(), timezone.now() + MAX_WINDOW, ConditionEnding.REMOVED)
+    end_condition(environment.conditions.get(kind="checks"), timezone.now() + MAX_WINDOW, ConditionEnding.REMOVED)
     probe(environment)
     assert recovered_at(incident) is None
     assert list_unconfirmed_environments(reload(incident)) == [environment]

@@ -48,7 +48,7 @@ def test_resolved_incident_keeps_its_result(environment, incident, case):
     incident = migrate(incident, affected_at, recovered_at, is_breached=case == "in breach")
     expected = {"recovered": recovered_at, "in breach": None, "affected again": resolved_at}
     assert get_recovery(incident).recovered_at == expected[case]
-    assert not environment.conditions.exists()
+    assert not environment.conditions.filter(kind="checks").exists()
 
 
 @pytest.mark.parametrize("has_list", [True, False])
@@ -68,4 +68,4 @@ def test_lasting_breach_and_new_failure_are_kept(environment, incident):
     incident = migrate(incident, since, None, failures, is_breached=True, breaches=[[since, None]])
     (recovery,) = assess_recoveries([get_row(incident)])
     assert (recovery.blind_spot, recovery.ended_at, get_present_failure(incident).started_at) == (None, None, since)
-    assert not environment.conditions.get().has_recovered
+    assert not environment.conditions.get(kind="checks").has_recovered

@@ -36,6 +36,7 @@ from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import SYSTEM, record_event
 
 OBSERVATION_AFTER_RESOLUTION = timedelta(days=1)
+RELEASE_KINDS = (ConditionKind.SMOKE_TEST, ConditionKind.TRIGGER)  # these are also removed with their release
 
 
 @dataclass(frozen=True)
@@ -129,7 +130,7 @@ def _iter_evidence(incidents: Sequence[Incident], *, is_resolving: bool = False)
     rows = [row for incident in incidents for row in scope.list_affected_environments(incident)]
     healths = get_health_by_environment({row.environment for row in rows})
     now = database_now()
-    conditions = list_conditions(healths, min((row.incident.started_at for row in rows), default=now))
+    conditions = list_conditions(healths, min((row.incident.started_at for row in rows), default=now), now)
     for row in rows:
         if not (row.incident.resolved_at and _get_outage_end(row)):  # that result is final
             own = [other for other in conditions[row.environment_id] if (other.until or now) >= row.affected_since]
@@ -278,7 +279,7 @@ class _Evidence:
     def _is_unmeasured(self) -> bool:
         """Return whether the failing subject is no longer checked, or an undo restored a fault that no check showed."""
         environment = self.row.environment
-        if any(breach.was_removed for breach in self.breaches):
+        if any(breach.was_removed and breach.kind not in RELEASE_KINDS for breach in self.breaches):
             return True
         if environment.live is None or not environment.live.rolled_back_by:  # saves a query
             return False

@@ -10,6 +10,7 @@ from apps.incidents.impact.recovery import get_recovery, record_recoveries
 from apps.incidents.models import Incident
 from apps.rollbacks.outcomes import effectiveness
 from tests.deployments.factories import EnvironmentFactory
+from tests.health.support.rounds import save_round
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.support.outcomes import FAULTY, HEALTHY, assess_at, store_rounds
 from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
@@ -52,9 +53,7 @@ def test_other_paths_decide_the_recovery(db):
 
     for failures in (10, 0):
         record_probe_round(environment, failures)
-        environment.probe_rounds.create(
-            organisation=incident.organisation, at=timezone.now(), requests=20, failures=failures
-        )
+        save_round(environment, at=timezone.now(), requests=20, failures=failures)
         add_signed_out_path(environment)
         record_recoveries()
         recovery = get_recovery(Incident.objects.with_related().get(pk=incident.pk))
