@@ -8,6 +8,8 @@ from datetime import datetime
 from enum import Enum, StrEnum, auto
 from uuid import UUID
 
+from apps.health.models import ConditionKind
+
 
 @dataclass(frozen=True)
 class Observation:
