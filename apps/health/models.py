@@ -393,7 +393,7 @@ class Condition(OrganisationRow):
 
 
 class Failure(OrganisationRow):
-    """One period in which something is wrong with an environment.
+    """What people have been told about one period in which something is wrong. Conditions say what is wrong.
 
     Only `detection.response` writes it. Most fields are those of its `reporting.Progress`.
     """

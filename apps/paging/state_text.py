@@ -65,7 +65,10 @@ def _iter_lines(environment_id: UUID, since: datetime) -> Iterator[str]:
         yield f"{'Since ' if observation.is_ongoing else ''}{format_time(observation.at)}: {observation.text}"
     for action in report.done:
         yield f"{format_time(action.at)}: {action.text} {action.figures}".rstrip()
-    if decision and decision.note:
-        yield decision.note
-    if report.next_step:
-        yield f"Next step: {report.next_step.title}."
+    note = decision.note if decision else ""
+    if note:
+        yield note
+    if step := report.next_step:
+        if step.note not in note:
+            yield step.note
+        yield f"Next step: {step.title}."

@@ -15,10 +15,11 @@ from apps.deployments.api import get_environment_or_404
 from apps.deployments.models import Environment
 from apps.readiness import checking, gate_overrides
 from apps.readiness.current import UnknownReason, get_readiness
+from apps.readiness.decision_schema import DecisionStatus, ReadinessDecision, build_decision, get_status
 from apps.readiness.fixes import Fix
 from apps.readiness.response_warnings import get_warnings_by_environment
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
-from apps.rollbacks.diagnosis import Advice, DecisionStatus, Diagnosis, diagnose, find_decision, get_decision_status
+from apps.rollbacks.diagnosis import Advice, Diagnosis, diagnose
 from apps.web import rest_api
 from apps.web.requests import Request
 
@@ -64,22 +65,6 @@ class ReadinessWarning(Schema):
     code: str = Field(description="`not_watched`, `automatic_rollback_blocked` or `certificate_expiring`.")
     message: str
     fix: ReadinessFix
-
-
-class ReadinessDecision(Schema):
-    """What is wrong with the environment, and what happens next."""
-
-    problem: str = Field(description="Such as `outage`, `failed_verification`, `met_trigger` or `worse_outcome`.")
-    title: str
-    details: str
-    cause: str = Field(
-        description="What the problem is attributed to: `release`, `dependency`, `rollback` or `unknown`."
-    )
-    action: str = Field(description="`wait`, `tell` (a person must act), `propose`, `start` or `offer_undo`.")
-    reason: str = Field(description="Why, such as `measuring_outcome`, `awaiting_approval` or `not_pre_approved`.")
-    explanation: str = Field(description="The action, its reason and the advice at the time, in words.")
-    run_id: UUID | None = Field(description="The run to open or undo, or the one that helped.")
-    decided_at: datetime
 
 
 class ReadinessTarget(Schema):
@@ -178,7 +163,7 @@ def _build_response(request: Request, environment: Environment, *, forecasts_now
     readiness = get_readiness(environment, visibility)
     warnings = get_warnings_by_environment([environment], visibility, forecasts_now=forecasts_now)[environment.pk]
     has_internal_access = visibility.includes(get_scope(environment))
-    decision = find_decision(environment) if has_internal_access else None
+    diagnosis = diagnose(environment)
     reason = readiness.unknown_reason
     return ReadinessResponse(
         state=readiness.state,
@@ -188,9 +173,9 @@ def _build_response(request: Request, environment: Environment, *, forecasts_now
         unknown_reason=ReadinessUnknownReason(code=reason, message=reason.label) if reason else None,
         recheck_pending=readiness.is_recheck_pending,
         warnings=[ReadinessWarning(code=row.code, message=row.message, fix=_build_fix(row.fix)) for row in warnings],
-        decision=ReadinessDecision.model_validate(decision) if decision else None,
-        next_step=_build_next_step(diagnose(environment)) if has_internal_access else None,
-        decision_status=get_decision_status(environment) if has_internal_access else None,
+        decision=build_decision(environment, diagnosis.report) if has_internal_access else None,
+        next_step=_build_next_step(diagnosis) if has_internal_access else None,
+        decision_status=get_status(environment) if has_internal_access else None,
     )
 
 

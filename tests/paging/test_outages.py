@@ -12,8 +12,8 @@ from django.utils import timezone
 from apps.deployments.models import Environment
 from apps.detection.events import FAILURE_REPORTED
 from apps.detection.response import FailureReport
-from apps.health.conditions import Sighting, describe_condition, record_conditions
-from apps.health.models import Condition, ConditionKind, Failure
+from apps.health.conditions import describe_condition
+from apps.health.models import Condition, Failure
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.paging import events, lifecycle, state_text
@@ -30,7 +30,7 @@ from tests.communications.support.paging import (
     run_workers,
     skip_minutes,
 )
-from tests.detection.support.outages import DOWN, report_outage, store_rounds
+from tests.detection.support.outages import DOWN, report_failing_store, report_outage, store_rounds
 from tests.detection.support.response import respond
 from tests.incidents.factories import IncidentFactory
 from tests.support.clients import make_api_client, sign_in
@@ -42,12 +42,6 @@ def start_outage(team):
     report_outage(team.environment)
     run_workers()
     return Page.objects.filter(incident=None).first()
-
-
-@transaction.atomic
-def stop_data_store(environment):
-    outage = Sighting("orders", timezone.now(), {"name": "orders", "problem": "is down"})
-    record_conditions(environment, ConditionKind.DEPENDENCY, [outage], timezone.now())
 
 
 def test_report_is_the_page_and_escalates_until_it_is_acknowledged(team):
@@ -77,7 +71,7 @@ def test_escalation_and_repeat_give_the_present_state(team):
     assert mail.outbox[-1].to == [team.secondary.email]
     assert describe_condition(Condition.objects.get()) in mail.outbox[-1].body
 
-    stop_data_store(team.environment)
+    report_failing_store(team.environment, "orders", timezone.now())
     for minutes in (5, 5, 15):
         skip_minutes(minutes)
         run_workers()
@@ -191,7 +185,7 @@ def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged
     Failure.objects.update(started_at=paged_at, outage_started_at=paged_at, causes=["configuration"])
     team.environment.probe_rounds.all().delete()
     store_rounds(team.environment, DOWN + "x")  # an outage that began in the same second would have the same key
-    stop_data_store(team.environment)
+    report_failing_store(team.environment, "orders", timezone.now())
     mail.outbox.clear()
 
     respond(team.environment)

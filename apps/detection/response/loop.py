@@ -7,7 +7,6 @@ Every pass starts from the stored state, so neither a restart nor a lost or repe
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
 from datetime import datetime, timedelta
 from uuid import UUID
 
@@ -25,7 +24,6 @@ from apps.detection.pre_approvals import announce_suspension_change, announce_un
 from apps.detection.response.actions import Decision
 from apps.detection.response.decision import NOTHING, list_decisions
 from apps.detection.response.forecast import Forecast, Forecaster, find_blocker
-from apps.detection.response.next_steps import add_next_step
 from apps.detection.response.notices import report_signed_out, track_failure
 from apps.detection.response.responder import Responder
 from apps.detection.response.state import EnvironmentState
@@ -95,9 +93,14 @@ def _store(lease: Lease[EnvironmentResponse], responder: Responder, forecasts: M
     if state.evidence and not any(evidence.is_incomplete for evidence in state.evidence.values()):
         release_pages(snapshot.environment)
 
-    decision = add_next_step(snapshot.environment, next(iter(decisions), NOTHING), state.now)
-    for name, value in asdict(decision).items():
-        setattr(response, name, value)
+    decision = next(iter(decisions), NOTHING)
+    response.decided_at = state.now
+    response.problem = decision.problem.kind if decision.problem else ""
+    response.cause = decision.cause if decision.problem else ""
+    response.action = decision.action
+    response.reason = decision.reason
+    response.wait_reason = decision.wait_reason
+    response.run_id = decision.run_id
     response.start_blocker = find_blocker(forecasts.values())
     response.leased_until = None
     if not response.is_woken:  # otherwise something changed during this pass, and it stays due

@@ -8,11 +8,9 @@ from apps.rollbacks.diagnosis.reports import load_reports
 from apps.rollbacks.diagnosis.runs import Run, RunPhase, list_rollbacks, load_runs, was_withdrawn
 from apps.rollbacks.diagnosis.statements import ActionTaken, Advice, NextStep, Observation, Rule, StateReport
 from apps.rollbacks.diagnosis.stored_decision import (
-    DecisionStatus,
     StoredDecision,
     find_decision,
     find_response,
-    get_decision_status,
     get_overdue_time,
     get_start_blocker,
 )

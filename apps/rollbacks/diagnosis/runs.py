@@ -55,10 +55,6 @@ class Run:
     def is_open(self) -> bool:
         return self.phase in (RunPhase.PROPOSED, RunPhase.RUNNING, RunPhase.STOPPED)
 
-    @property
-    def wait_note(self) -> str:
-        return self.wait_reason and f"It did not start automatically. {self.wait_reason}"
-
 
 def list_rollbacks(environment: Environment) -> list[Rollback]:
     """Return the open runs, those proposed under the live release, and the one that may have made it live."""

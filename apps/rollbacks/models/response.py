@@ -20,14 +20,9 @@ class EnvironmentResponse(OrganisationRow):
     decided_at = PastTimeField(null=True)
     problem = models.CharField(max_length=30, blank=True)  # a `ProblemKind`, or "" if nothing is wrong
     cause = models.CharField(max_length=30, blank=True)
-    title = models.TextField(blank=True)
-    details = models.TextField(blank=True)
     action = models.CharField(max_length=30, default="nothing")
     reason = models.CharField(max_length=30, default="no_problem")
-    explanation = models.TextField(blank=True)
-    action_note = models.TextField(blank=True, db_default="")
-    advice = models.CharField(max_length=30, blank=True, db_default="")
-    advice_title = models.TextField(blank=True, db_default="")
+    wait_reason = models.TextField(blank=True, db_default="")  # quotes a refusal or a doubt that `reason` does not give
     run_id = models.UUIDField(null=True)
     start_blocker = models.TextField(blank=True)
 

@@ -35,6 +35,7 @@ from tests.detection.support.automatic_rollback import file_reports, poll_watch_
 from tests.detection.support.failed_verification import fail
 from tests.detection.support.response import respond
 from tests.rollbacks.time_travel import backdate_rows
+from tests.support.clients import make_api_client
 
 pytestmark = pytest.mark.core
 
@@ -184,3 +185,17 @@ def test_report_says_once_why_the_rollback_did_not_start(calm_scenario, watch, p
     messages = Notification.objects.filter(approval_request=Rollback.objects.get().approval_request)
     reports = messages.filter(text__contains=get_report().next_step)
     assert {message.text.count("did not start automatically") for message in reports} == {1}
+
+
+def test_api_renders_the_decision_from_its_codes(calm_scenario):
+    fail(calm_scenario.bad)
+    respond(calm_scenario.environment)
+    url = "/api/v1/services/portal/environments/production/readiness"
+
+    decision = make_api_client(calm_scenario.rae).get(url).json()["decision"]
+
+    codes = [decision[name] for name in ("problem", "cause", "action", "reason")]
+    assert codes == ["failed_verification", "release", "tell", "not_pre_approved"]
+    assert decision["title"] == get_report().title
+    assert calm_scenario.bad.version in decision["details"]
+    assert decision["explanation"].endswith(f"no pre-approval. Next step: Roll back to {calm_scenario.good.version}.")

@@ -17,14 +17,13 @@ from apps.detection.response.wakeups import find_unhealthy, get_overlooked_envir
 from apps.health.models import Failure
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
-from apps.releases import dependencies
 from apps.rollbacks.models import EnvironmentResponse
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from rollback_portal.runner.network.edge_failures import EdgeFailure
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.detection.support.outages import DOWN, INTERVAL, store_rounds
+from tests.detection.support.outages import DOWN, INTERVAL, report_failing_store, store_rounds
 from tests.detection.support.response import respond
 from tests.health.support.evidence import deploy, fail_verification
 from tests.health.support.rounds import save_round
@@ -56,10 +55,10 @@ def test_sustained_outage_is_reported_once_without_any_event(environment, patter
 
 
 @pytest.mark.parametrize(("pattern", "cause"), [(f"{DOWN}..", "dependency"), (DOWN, "unknown")])
-def test_recovered_dependency_remains_the_cause_until_a_later_round_fails(environment, monkeypatch, pattern, cause):
+def test_recovered_dependency_remains_the_cause_until_a_later_round_fails(environment, pattern, cause):
     now = timezone.now()
-    failure = dependencies.DependencyFailure("the database", now - 10 * INTERVAL, ended_at=now - INTERVAL)
-    monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args: [failure])
+    report_failing_store(environment, "db", now - 10 * INTERVAL)
+    report_failing_store(environment, "", now - INTERVAL)
     store_rounds(environment, pattern, now)
     assert respond(environment).cause == cause
 
@@ -143,12 +142,11 @@ def test_relapse_after_an_announced_end_must_itself_be_sustained(environment, re
     assert get_reports().count() == count
 
 
-def play(environment, monkeypatch, phases, start):
+def play(environment, phases, start):
     """Store each phase's rounds and respond every 30 seconds. A phase is a pattern, and the store that is down."""
     now = start
     for pattern, store in phases:
-        failures = [dependencies.DependencyFailure(store, now, problem="is down")] if store else []
-        monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args, failures=failures: failures)
+        report_failing_store(environment, store, now)
         for index in range(0, len(pattern), 3):
             marks = pattern[index : index + 3]
             now += len(marks) * INTERVAL
@@ -170,11 +168,9 @@ def play(environment, monkeypatch, phases, start):
         (["Postgres", "Redis"] * 2, 7, 2),
     ],
 )
-def test_outage_soon_after_another_is_reported_only_if_its_cause_differs(
-    environment, monkeypatch, stores, healthy_rounds, count
-):
+def test_outage_soon_after_another_is_reported_only_if_its_cause_differs(environment, stores, healthy_rounds, count):
     phases = [phase for store in stores for phase in (("." * healthy_rounds, ""), ("x" * 9, store))]
-    play(environment, monkeypatch, phases, timezone.now() - timedelta(hours=1))
+    play(environment, phases, timezone.now() - timedelta(hours=1))
     assert get_reports().count() == Failure.objects.count() == count
 
 
@@ -187,9 +183,7 @@ def test_outage_soon_after_another_is_reported_only_if_its_cause_differs(
         (False, "", ["release"], 1),
     ],
 )
-def test_outage_soon_after_a_faulty_release_was_mitigated(
-    environment, monkeypatch, is_replaced, store, causes, failure_count
-):
+def test_outage_soon_after_a_faulty_release_was_mitigated(environment, is_replaced, store, causes, failure_count):
     now = timezone.now() - timedelta(seconds=1800)
     faulty = deploy(environment, "v2", ago=2400)
     store_rounds(environment, DOWN, now)
@@ -203,8 +197,8 @@ def test_outage_soon_after_a_faulty_release_was_mitigated(
     if is_replaced:
         deploy(environment, "v3", ago=1795)
         Deployment.objects.filter(version="v3").update(verification_state="inconclusive")
-    recovered_until = play(environment, monkeypatch, [("." * 9, "")], now)
-    play(environment, monkeypatch, [("x" * 18, store)], recovered_until)
+    recovered_until = play(environment, [("." * 9, "")], now)
+    play(environment, [("x" * 18, store)], recovered_until)
 
     assert [report.details["cause"] for report in get_reports().order_by("pk")] == causes
     assert Failure.objects.count() == failure_count
@@ -213,8 +207,8 @@ def test_outage_soon_after_a_faulty_release_was_mitigated(
     assert incident.events.filter(kind="incident.failure_detected").count() == len(causes) - 1
 
 
-def test_invalid_certificate_soon_after_an_outage_is_reported_once(environment, monkeypatch):
-    now = play(environment, monkeypatch, [("x" * 9, ""), ("." * 9, "")], timezone.now() - timedelta(hours=1))
+def test_invalid_certificate_soon_after_an_outage_is_reported_once(environment):
+    now = play(environment, [("x" * 9, ""), ("." * 9, "")], timezone.now() - timedelta(hours=1))
     for _ in range(4):
         now += INTERVAL
         save_round(

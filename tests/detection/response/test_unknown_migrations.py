@@ -85,7 +85,7 @@ def test_trigger_proposes_a_rollback_that_people_can_approve(team):
     rollback = meet_trigger(team)
 
     assert (rollback.state, rollback.automatic_proposal.pre_approval) == ("awaiting_approval", None)
-    assert "unknown migrations" in respond(team.environment).explanation
+    assert "unknown migrations" in respond(team.environment).wait_reason
     assert team.approve(rollback).state == "queued"
 
 

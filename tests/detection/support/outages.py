@@ -2,10 +2,12 @@
 
 from datetime import timedelta
 
+from django.db import transaction
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.health.models import ProbeRound
+from apps.health.conditions import Sighting, record_conditions
+from apps.health.models import ConditionKind, ProbeRound
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.response import respond
 from tests.health.support.rounds import save_rounds
@@ -27,6 +29,13 @@ def store_rounds(environment, pattern, until=None):
         )
         for age, mark in enumerate(reversed(pattern))
     )
+
+
+@transaction.atomic
+def report_failing_store(environment, name, at):
+    """Make the named data store the only one that is down, or none if the name is empty."""
+    outages = [Sighting(name, at, {"name": name, "problem": "is down"})] if name else []
+    record_conditions(environment, ConditionKind.DEPENDENCY, outages, at)
 
 
 def report_outage(environment):

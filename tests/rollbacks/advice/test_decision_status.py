@@ -6,8 +6,8 @@ import pytest
 from django.utils import timezone
 
 from apps.deployments.models import Environment
+from apps.readiness.decision_schema import get_status
 from apps.rollbacks.diagnosis import (
-    get_decision_status,
     get_overdue_time,
 )
 from apps.rollbacks.models import EnvironmentResponse
@@ -26,5 +26,5 @@ def test_decision_status(decided_minutes_ago, due_minutes_ago, status):
     due_at = None if due_minutes_ago is None else now - timedelta(minutes=due_minutes_ago)
     environment.response = EnvironmentResponse(decided_at=decided_at, next_check_at=due_at)
 
-    assert get_decision_status(environment) == status
+    assert get_status(environment) == status
     assert get_overdue_time(environment) == (decided_at if status == "overdue" else None)
