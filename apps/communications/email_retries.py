@@ -11,6 +11,7 @@ from django.utils import timezone
 from apps.communications.certificate_expiry import is_still_expiring
 from apps.communications.releases.blocked_deployments import is_still_blocked
 from apps.communications.releases.failures import is_still_signed_out
+from apps.communications.runs.message_history import match_reports
 from apps.communications.runs.stopped_runs import is_current_round
 from apps.communications.token_expiry import is_unrevoked
 from apps.core.leases import Backoff
@@ -81,8 +82,8 @@ def is_outdated(notification: Notification) -> bool:
             or later_emails.filter(approval_request=approval_request).exists()
         )
     if kind == NotificationKind.FAILURE_REPORT:
-        key = notification.deduplication_key.removesuffix(f":{notification.person_id}")
-        return not Failure.objects.filter(ended_at=None, report_keys__contains=[key]).exists()
+        open_failures = Failure.objects.filter(organisation=notification.organisation_id, ended_at=None)
+        return not Notification.objects.filter(match_reports(open_failures), pk=notification.pk).exists()
     return kind in CONDITIONS and not CONDITIONS[kind](list_key_parts(notification))
 
 

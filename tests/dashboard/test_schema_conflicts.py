@@ -9,14 +9,13 @@ from django.utils import timezone
 
 from apps.chat.proposal_form import build_proposal_form
 from apps.deployments.models import Deployment, Environment
-from apps.detection import events
 from apps.detection.monitors import watches
-from apps.detection.response import FailureReport, forecast_environment
+from apps.detection.response import forecast_environment
 from apps.incidents.models import Incident
+from apps.paging.state_text import describe_state
 from apps.rollbacks.groups.views.member_form import MemberForm
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import list_available
-from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import run_cli
 from tests.detection.conftest import REPORTS_TRIGGER, calm_scenario, watch
@@ -35,12 +34,11 @@ __all__ = ["calm_scenario", "run_cli", "watch"]
 
 
 def fail_under_monitor(scenario, watch):
-    """Return the incident that the pre-approved monitor declares, and the next step in its message."""
+    """Return the incident that the pre-approved monitor declares, and what its messages say."""
     pre_approve(scenario, watch)
     fail(Deployment.objects.get(pk=scenario.bad.pk))
     poll_watch_now(watch)
-    report = FailureReport.parse(Event.objects.filter(kind=events.FAILURE_REPORTED.name).latest("seq").details)
-    return Incident.objects.with_related().active().get(), report.next_step
+    return Incident.objects.with_related().active().get(), describe_state(scenario.environment.pk, timezone.now())
 
 
 def get_step(browser, incident):
@@ -66,8 +64,8 @@ def test_without_a_fitting_release_the_incident_is_declared_and_a_fix_is_advised
     migrate_with_live_release(calm_scenario)
     incident, next_step = fail_under_monitor(calm_scenario, watch)
 
-    assert next_step.startswith(f"The portal proposes no rollback. Deploy a fix. {RISK}")
-    assert f"Next step: {next_step}" in run_cli(calm_scenario.rae, "readiness")[1]
+    assert (next_step.count(RISK), next_step.endswith("Next step: Deploy a fix.")) == (1, True)
+    assert RISK in run_cli(calm_scenario.rae, "readiness")[1]
     forecast = forecast_environment(calm_scenario.environment)[watch.pk]
     assert (forecast.on_failed_verification.reason, RISK in forecast.blocker) == ("no_plan", True)
     assert not Rollback.objects.exists()

@@ -54,6 +54,7 @@ from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.changes import FLAGS, HEADER
 from tests.rollbacks.support.outcomes import FAULTY, HEALTHY, assess_at, make_worse, store_rounds
 from tests.support.clients import sign_in
+from tests.support.conditions import reopen_as_at_upgrade
 
 __all__ = ["lost_signal"]
 SEND_SIGNAL = audit_log._send_signal_on_commit
@@ -235,6 +236,26 @@ def test_notice_page_and_approval_request_are_one_email(team, watch, monkeypatch
     page = Notification.objects.get(page__isnull=False)
     assert (page.person, page.urgent) == (team.olly, True)
     assert get_acknowledgement_url(page) in bodies[team.olly.email]
+
+
+@pytest.mark.parametrize("signal", ["verification", "trigger"])
+def test_upgrade_during_a_failure_notifies_no_one_twice(team, watch, signal):
+    if signal == "verification":
+        fail(team.bad)
+    else:
+        file_reports(team)
+    poll_watch_now(watch)
+    deliver_messages()
+    counts = [model.objects.count() for model in (Notification, Page, Rollback)]
+    assert counts[0]
+
+    reopen_as_at_upgrade()
+    respond(team.environment)
+    poll_watch_now(watch)
+    deliver_messages()
+
+    assert [model.objects.count() for model in (Notification, Page, Rollback)] == counts
+    assert team.environment.failures.get().is_open
 
 
 def test_approval_request_survives_the_acknowledgement_of_its_page(team, watch):

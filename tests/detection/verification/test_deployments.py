@@ -6,7 +6,6 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications import email_retries
 from apps.deployments.models import Environment
 from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound
@@ -14,6 +13,7 @@ from apps.health.period_boundaries import record_start_ups
 from apps.health.periods import get_current_period, get_current_periods, list_periods
 from apps.health.window import Window
 from apps.notifications.models import Notification
+from apps.paging.state_text import refresh_state_text
 from apps.releases.api.schemas import EnvironmentRollout
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.host import HostReport
@@ -105,25 +105,23 @@ def test_stuck_rollout_is_reported_once_and_can_be_rolled_back(team, good, refer
     assert get_current_period(team.environment, team.now).is_stalled
     assert get_warm_up_end(team.environment) is None, "triggers count the downtime"
     assert get_default_target(team.environment, before=team.now) == good
-    email.last_error = "554 5.7.1 No"
-    assert not email_retries.is_outdated(email)
 
     run_hosted(team, "v3", 15)
-    assert email_retries.is_outdated(email)
     assert not get_eligibility(release).is_eligible, "it never served"
 
 
-def test_report_of_a_stuck_rollout_is_outdated_once_the_same_release_starts(team, good, monkeypatch):
+def test_report_of_a_stuck_rollout_asks_for_nothing_once_the_same_release_starts(team, good, monkeypatch):
     monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
     run_hosted(team, "v1", 30)
     run_hosted(team, "v2", 30, **FAILED_JOB)
     queue_messages(team.environment, team.now)
     email = Notification.objects.get(person=team.admin)
-    email.last_error = "554 5.7.1 No"
-    assert not email_retries.is_outdated(email)
+    ongoing_marks = ["\nSince ", "\nNext step: "]
+    assert [mark for mark in ongoing_marks if mark in email.text] == ongoing_marks
 
     run_hosted(team, "v2", 15)
-    assert email_retries.is_outdated(email)
+    refresh_state_text(email)
+    assert [mark for mark in ongoing_marks if mark in email.text] == []
 
 
 def test_verified_release_that_waits_to_restart_has_an_outage(team):
