@@ -99,7 +99,10 @@ def find_first_live_failure(environment: Environment) -> VerificationFailure | N
     condition = environment.conditions.filter(kind=ConditionKind.VERIFICATION, until=None).first()
     event_id = VerificationFigures.from_condition(condition).event_id if condition else ""
     failures = list_deployment_events(live, events.VERIFICATION_FAILED) if event_id else []
-    return next((VerificationFailure.from_event(live, event) for event in failures if str(event.pk) == event_id), None)
+    event = next((event for event in failures if str(event.pk) == event_id), None)
+    if event is None or (environment.live_since and event.occurred_at < environment.live_since):
+        return None
+    return VerificationFailure.from_event(live, event)
 
 
 def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Any]:

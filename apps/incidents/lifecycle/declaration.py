@@ -72,19 +72,13 @@ def declare(
     - `detected` means that monitoring declared it.
     - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
     - `incident_id` is the ID by which a rollback plan already refers to the incident.
+    - `is_drill` keeps it from counting as a report of a problem.
 
     Raises `ForbiddenError` or `InvalidInputError`.
     """
     may_declare(by, environment).raise_if_denied()
     _validate_service_and_environment(organisation, service, environment)
-    if resolved_at and not started_at:
-        raise InvalidInputError("Enter the start time of an incident that has already ended.", field="started_at")
-    if started_at is None:
-        started_at = find_measured_start(environment, database_now())
-        start_source = StartSource.MEASURED if started_at else StartSource.DECLARED
-    started_at = clean_started_at(started_at)
-    resolved_at = clean_resolved_at(resolved_at) if resolved_at else None
-    validate_period(started_at, resolved_at)
+    started_at, start_source, resolved_at = _clean_period(environment, started_at, start_source, resolved_at)
     incident = Incident.objects.create(
         id=incident_id or new_id(),
         organisation=organisation,
@@ -135,6 +129,21 @@ def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> In
     if duplicate := duplicates.first():
         return duplicate
     return declare(organisation, by=by, **fields)
+
+
+def _clean_period(
+    environment: Environment, started_at: datetime | None, start_source: str, resolved_at: datetime | None
+) -> tuple[datetime, str, datetime | None]:
+    """Return the validated start, its source and the end."""
+    if resolved_at and not started_at:
+        raise InvalidInputError("Enter the start time of an incident that has already ended.", field="started_at")
+    if started_at is None:
+        started_at = find_measured_start(environment, database_now())
+        start_source = StartSource.MEASURED if started_at else StartSource.DECLARED
+    started_at = clean_started_at(started_at)
+    resolved_at = clean_resolved_at(resolved_at) if resolved_at else None
+    validate_period(started_at, resolved_at)
+    return started_at, start_source, resolved_at
 
 
 def _record_declaration(incident: Incident, *, by: Actor) -> None:
