@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from uuid import UUID
 
 from django.urls import reverse
 
@@ -12,6 +11,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import get_scope, get_visibility, may
 from apps.core.exceptions import ALLOWED
+from apps.deployments.models import Environment
 from apps.health.status import get_health
 from apps.incidents.models import Incident
 from apps.rollbacks.advice import STATE_PANEL_ID, Remedy, StatePanel, build_state_panel
@@ -54,15 +54,10 @@ def build_open_panel(
 
 
 def add_group_action(
-    panel: StatePanel, incident: Incident, person: Person | None, reports: Mapping[UUID, StateReport]
+    panel: StatePanel, incident: Incident, person: Person | None, environments: Sequence[Environment]
 ) -> StatePanel:
-    """Offer one approval for all the environments with a faulty release that the person may roll back."""
-    environments = [incident.environment, *(row.environment for row in incident.additional_environments)]
-    count = sum(
-        person is None or get_visibility(person, PROPOSE).includes(get_scope(environment))
-        for environment in environments
-        if (step := reports[environment.pk].next_step) and step.rule is Rule.FAULTY_RELEASE
-    )
+    """Offer one approval for those of the environments that the person may roll back."""
+    count = sum(person is None or get_visibility(person, PROPOSE).includes(get_scope(row)) for row in environments)
     if count < 2:
         return panel
     url = reverse("rollbacks:new_group", query={"incident": str(incident.pk)})

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
-from uuid import UUID
 
 from django.db.models import Count, Max, Q, prefetch_related_objects
 
@@ -94,11 +93,6 @@ class Situation:
         return [row for row in changes if row.restorable_run_id]
 
     @cached_property
-    def reports(self) -> dict[UUID, StateReport]:
-        environments = [self.incident.environment, *(row.environment for row in self.incident.additional_environments)]
-        return load_reports(environments, self.incident)
-
-    @cached_property
     def diagnosis(self) -> Diagnosis:
         """The diagnosis of the environment that most needs attention."""
         environment = self.incident.environment
@@ -135,7 +129,8 @@ class Situation:
             advice_query=self.advice_query,
             shows_step=not has_run_panel,
         )
-        return incident_panel.add_group_action(panel, incident, person, self.reports) if self.environments else panel
+        unmitigated = [row.status.environment for row in self.environments if not row.status.is_mitigated]
+        return incident_panel.add_group_action(panel, incident, person, unmitigated)
 
     @cached_property
     def chart(self) -> ChartData:
@@ -265,8 +260,9 @@ class Situation:
         statuses = list_statuses(self.incident)
         healths = list_health(self.incident)
         faults = self.related_rows.live_faults
+        reports = load_reports([status.environment for status in statuses], self.incident)
         return [
-            EnvironmentRow(status, health, faults.get(environment.pk), self.reports[environment.pk])
+            EnvironmentRow(status, health, faults.get(environment.pk), reports[environment.pk])
             for status, (environment, health) in zip(statuses, healths, strict=True)
         ]
 

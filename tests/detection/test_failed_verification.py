@@ -85,7 +85,7 @@ def test_author_registrant_and_effective_on_call_are_notified_once(environment):
     page = sign_in(cover).get(message.link_url)
     assert REASON in page.text
     assert (
-        page.context["panel"].secondary[0].label == "Roll back"
+        page.context["state"].decision.secondary[0].label == "Roll back"
     )  # it is the first release, so there is no target to recommend
     assert not Incident.objects.exists()
 

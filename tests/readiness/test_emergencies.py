@@ -11,6 +11,7 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Environment
+from apps.incidents.lifecycle import identify
 from apps.incidents.models import Incident
 from apps.readiness.checking import run_check
 from apps.readiness.checks import approvers, playbook
@@ -70,6 +71,7 @@ def test_only_a_risk_that_the_target_does_not_fit_is_reported(team, monkeypatch,
 def test_mismatch_is_shown_with_the_target_until_a_check_no_longer_finds_it(team, monkeypatch):
     browser = sign_in(PersonFactory(organisation=team.organisation, roles=["incident-commander"]), force=True)
     options_url = reverse("rollbacks:advice", args=[team.incident.pk])
+    identify(team.incident, by=SYSTEM, suspect=team.bad)
     with monkeypatch.context() as patch:
         declare_risk(patch, "mismatches")
         check(team, playbook)
