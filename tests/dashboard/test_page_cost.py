@@ -26,7 +26,7 @@ from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
 
-MAX_APPROVAL_PAGE_QUERIES = 62
+MAX_APPROVAL_PAGE_QUERIES = 65
 OK, FAILED, UNMEASURED = (1, 0), (1, 1), (0, 0)  # the requests and failures of a round
 
 

@@ -120,7 +120,7 @@ def other(story):
 
 def test_environments_that_a_fix_has_recovered_are_not_rolled_back(story, other, browser):
     deploy(other, "v2", ago=3600)
-    assert read_panel(browser, story.incident).decision.primary.label == "Roll back 2 environments"
+    assert read_panel(browser, story.incident).decision.secondary[-1].label == "Roll back 2 environments"
     for environment in (story.environment, other):
         deploy(environment, "v3", ago=1000)
         record_rounds(environment, "." * 20)

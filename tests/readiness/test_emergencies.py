@@ -76,9 +76,7 @@ def test_mismatch_is_shown_with_the_target_until_a_check_no_longer_finds_it(team
         declare_risk(patch, "mismatches")
         check(team, playbook)
 
-    assert (
-        RISK in browser.get(team.incident.get_absolute_url()).context["situation"].panel.decision.risks.others[0].detail
-    )
+    assert RISK in browser.get(team.incident.get_absolute_url()).context["situation"].panel.decision.note
     options = browser.get(options_url).text
     assert RISK in options
     assert "badge-accent" not in options

@@ -191,12 +191,12 @@ def _add_rollback(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep, pr
     panel = replace(
         panel,
         changes=Changes(transitions=(transition,), facets=_build_facets(recommended, source)),
+        risks=Risks(tuple(_iter_risks(recommended, source)), summary=UNKNOWN_LOSS_TEXT),
         note="" if conflict is None or recommended.risk == conflict.risk else conflict.explanation,
     )
     query = urlencode(recommended.form_params)
     label = "Restore configuration" if step.advice is Advice.RESTORE_CONFIGURATION else "Roll back"
-    panel = _promote(panel, Action(label, url=f"{proposal_url}&{query}" if query else proposal_url), proposal_url)
-    return replace(panel, risks=Risks(tuple(_iter_risks(recommended, source)), summary=UNKNOWN_LOSS_TEXT))
+    return _promote(panel, Action(label, url=f"{proposal_url}&{query}" if query else proposal_url), proposal_url)
 
 
 def _iter_risks(recommended: RecommendedRollback, source: Deployment | None) -> Iterator[Risk]:
