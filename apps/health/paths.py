@@ -11,8 +11,7 @@ from apps.deployments.models import Environment
 from apps.health.models import VerificationSample
 from apps.health.page_changes import find_round_changes
 from apps.health.path_types import PathState
-from apps.health.periods import list_periods
-from apps.health.samples import MAX_WINDOW, error_rate, filter_measured, group_by_series, to_samples
+from apps.health.samples import error_rate, filter_measured, group_by_series, to_samples
 from apps.health.samples.error_rate import ErrorSample, drop_recovered_failures, is_failing, is_passing
 
 MIN_FAILED_ROUNDS = error_rate.MIN_FAILED_ROUNDS
@@ -80,23 +79,3 @@ def has_stopped_failing(environment: Environment, path: str, error_percent: floa
     samples = [sample for sample in to_samples(rounds) if path in ("", sample.path)]
     clean_count = sum(sample.requests for sample in takewhile(lambda sample: not sample.failures, samples))
     return (1 - error_percent / 100) ** clean_count <= MAX_CLEAN_STREAK_CHANCE
-
-
-def find_last_failure(environment: Environment, since: datetime, until: datetime) -> datetime | None:
-    """Return the latest time in the interval at which a failed round left a path above the threshold.
-
-    Each period is judged alone, so that a healthy release does not dilute the errors of the next one.
-    """
-    threshold = environment.error_threshold_percent
-    samples = to_samples(filter_measured(since - MAX_WINDOW, until).filter(environment=environment).order_by("-at"))
-    failed = [row for row in samples if row.measured_at >= since and 100 * row.failures > threshold * row.requests]
-    if not failed:
-        return None
-    periods = list_periods(environment, since - MAX_WINDOW, until)
-    for sample in failed:
-        at = sample.measured_at
-        start = max([at - MAX_WINDOW, *(period.start for period in periods if period.start <= at)])
-        series = [row for row in samples if row.path == sample.path and start <= row.measured_at <= at]
-        if judge_path(series, threshold).state is not PathState.PASSING:
-            return at
-    return None

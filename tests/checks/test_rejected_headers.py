@@ -13,7 +13,7 @@ from apps.detection.response.wakeups import get_overlooked_environments
 from apps.health.confirmation import Confirmation, confirm_errors
 from apps.health.page_changes import find_round_changes
 from apps.health.path_types import PathState
-from apps.health.paths import find_last_failure, judge_paths
+from apps.health.paths import judge_paths
 from apps.health.probes import probe_paths
 from apps.health.probes.probing import Doubt
 from apps.health.samples import build_round, to_response_samples, to_samples
@@ -121,6 +121,5 @@ def test_readers_of_rounds_judge_the_other_path(db, site, last_rounds, home_stat
     assert {sample.path: sample.status for sample in to_response_samples(rounds[-1:])}["/orders"] == 401
     assert find_round_changes(environment, rounds) == {}
     assert {path: row.state for path, row in judge_paths(environment, since, until).items()} == {"/": home_state}
-    assert bool(find_last_failure(environment, since, until)) is (home_state is PathState.FAILING)
     track_pages(rounds[-1:])
     assert get_recovery_health(environment, until) == get_health(environment, until)

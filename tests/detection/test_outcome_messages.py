@@ -20,7 +20,7 @@ from apps.detection.alarms import verdicts
 from apps.detection.alarms.detections import record_detection
 from apps.detection.monitors import watches
 from apps.health.conditions import describe_condition
-from apps.health.models import Failure, ProbeRound
+from apps.health.models import Failure
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
@@ -49,12 +49,13 @@ from tests.detection.support.automatic_rollback import file_reports, poll_watch_
 from tests.detection.support.failed_verification import REASON, add_person, fail
 from tests.detection.support.messages import list_message_kinds, queue_messages
 from tests.detection.support.response import respond
+from tests.health.support.rounds import save_round
 from tests.readiness.breakages import assign_role, remove_roles
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.changes import FLAGS, HEADER
 from tests.rollbacks.support.outcomes import FAULTY, HEALTHY, assess_at, make_worse, store_rounds
 from tests.support.clients import sign_in
-from tests.support.conditions import reopen_as_at_upgrade
+from tests.support.conditions import record_stored_facts, reopen_as_at_upgrade
 
 __all__ = ["lost_signal"]
 SEND_SIGNAL = audit_log._send_signal_on_commit
@@ -288,15 +289,10 @@ def recover(team, minutes=20):
     """Let the checks pass some time from now, on a release that is not being verified."""
     at = timezone.now() + timedelta(minutes=minutes)
     team.environment.deployments.filter(verification_state="pending").update(verification_state="inconclusive")
-    for seconds in range(0, 100, 10):
-        ProbeRound.objects.create(
-            organisation=team.organisation,
-            environment=team.environment,
-            at=at - timedelta(seconds=seconds),
-            requests=1,
-            failures=0,
-            paths={"/": {"requests": 1, "failures": 0}},
-        )
+    record_stored_facts()
+    paths = {path: {"requests": 1, "failures": 0} for path in HEALTHY}
+    for seconds in range(90, -10, -10):
+        save_round(team.environment, at=at - timedelta(seconds=seconds), requests=2, failures=0, paths=paths)
     queue_messages(team.environment, at)
     assert not Failure.objects.filter(ended_at=None).exists()
 

@@ -10,7 +10,7 @@ from apps.deployments.models import Deployment
 from apps.detection.models import Alert
 from apps.health.models import HOST_SOURCE, ReleaseObservation
 from apps.health.onset import find_failure_start
-from apps.health.paths import find_last_failure, judge_paths
+from apps.health.paths import judge_paths
 from apps.health.samples import add_baseline, exceeds_threshold, get_current_errors, get_readings, get_totals_before
 from apps.health.signals import list_error_signals
 from apps.health.status import get_health
@@ -385,10 +385,3 @@ def test_recovery_waits_for_one_path_among_many(environment, incident):
     assert observe_recovery(incident) is None
     record_rounds(environment, "......", other_paths=19)
     assert observe_recovery(incident)
-
-
-@pytest.mark.parametrize(("threshold", "is_failure"), [(1, True), (10, False)])
-def test_failure_within_the_threshold_does_not_delay_a_recovery(environment, threshold, is_failure):
-    environment.error_threshold_percent = threshold
-    record_rounds(environment, "." * 20 + "x.")
-    assert bool(find_last_failure(environment, seconds_ago(120), timezone.now())) is is_failure

@@ -17,6 +17,7 @@ from apps.health.conditions.signals import (
     TriggerFigures,
     VerificationFigures,
 )
+from apps.health.conditions.spans import FailureSpan, find_span, select_worsened
 from apps.health.conditions.store import (
     Lapse,
     Sighting,

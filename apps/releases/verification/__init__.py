@@ -10,7 +10,7 @@ from apps.releases.verification.baseline import (
 from apps.releases.verification.charts import Chart, load_charts
 from apps.releases.verification.conditions import is_smoke_test_failure, list_deployment_events
 from apps.releases.verification.connection_errors import load_connection_errors
-from apps.releases.verification.ended_failures import list_adverse_observations, withdraw_ended_failures
+from apps.releases.verification.ended_failures import withdraw_ended_failures
 from apps.releases.verification.hooks import register_verification_blocker
 from apps.releases.verification.interference import find_blocker
 from apps.releases.verification.observations import NO_SOURCE_ADVICE, can_verify

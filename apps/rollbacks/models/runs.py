@@ -24,8 +24,7 @@ from apps.deployments.models import (
     RunPurpose,
     build_purpose_filter,
 )
-from apps.health.conditions import list_conditions
-from apps.health.conditions.spans import FailureSpan, find_span, select_worsened
+from apps.health.conditions import FailureSpan, find_span, list_conditions, select_worsened
 from apps.health.models import Condition
 from apps.health.run_outcome import RunOutcome, match_made_worse
 from apps.rollbacks.models.groups import RollbackGroup
