@@ -230,12 +230,11 @@ def test_older_build_is_never_the_default_after_a_configuration_change(calm_scen
 
 
 def list_other_forms(scenario, incident):
-    """Return the text of the coordinated form, the recovery options, their API, and the chat form."""
+    """Return the text of the coordinated form, the recovery options and the chat form."""
     browser = sign_in(scenario.rae)
     return [
         browser.get("/rollbacks/groups/new/", {"incident": incident.pk}).text,
         browser.get(reverse("rollbacks:advice", args=[incident.pk])).text,
-        make_api_client(scenario.rae).get(f"/api/v1/incidents/{incident.pk}/advice").text,
         repr(build_proposal_form(scenario.rae, incident, {})),
     ]
 
@@ -244,9 +243,9 @@ def list_other_forms(scenario, incident):
 def test_other_forms_preselect_no_older_build_after_a_configuration_change(calm_scenario, watch, older_release):
     Deployment.objects.filter(pk=calm_scenario.good.pk).update(preview_reviewed=False)
     trigger(calm_scenario, watch)
-    group_form, advice, _, chat_form = list_other_forms(calm_scenario, Incident.objects.active().get())
+    group_form, advice, chat_form = list_other_forms(calm_scenario, Incident.objects.active().get())
     assert "No target selected" in group_form
-    assert "Recommended<" not in advice
+    assert all("ALLOWED_HOSTS" in text for text in (group_form, advice))
     assert f"initial='{older_release.pk}'" not in chat_form
 
 

@@ -54,6 +54,7 @@ from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.database_steps import find_database_steps, list_reversals
 from apps.rollbacks.planning.effects import names_own_release, selects_target, switches_release
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_step_specs
+from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
 )
@@ -70,7 +71,7 @@ from apps.rollbacks.views.proposal_pickers import build_proposal_pickers, render
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.rollbacks.views.proposal_summary import ProposalSummary
 from apps.rollbacks.views.schema_notice import SchemaNotice, build_schema_notice
-from apps.web.decision_panel import Action
+from apps.web.decision_panel import Action, Risk, RiskRank
 from apps.web.requests import Request
 
 # By the most serious operation. Until the inputs are filled in, there is no plan to take a title from.
@@ -280,11 +281,11 @@ class ProposalPage:
         changes = proposal_panel.build_proposed_changes(preview, shows_target=shows_target)
         if preview.plan is None and shows_target and schema_verdict:
             changes = replace(changes, facets=build_unplanned_facets(preview, schema_verdict))
-        panel = summary.build_panel(
-            proposal_panel.build_header(preview, heading, primary),
-            changes,
-            proposal_panel.list_target_risks(preview, target_risk if shows_target or might_switch else None),
-        )
+        risks = proposal_panel.list_target_risks(preview, target_risk if shows_target or might_switch else None)
+        if is_switch and self.kind == "rollback" and self._has_internal_access:
+            cautions = proposal_panel.list_cautions(preview, self._diagnosis.changes)
+            risks = [*(Risk(RiskRank.WARNING, detail=text, code=SUGGESTION_FINDING_CODE) for text in cautions), *risks]
+        panel = summary.build_panel(proposal_panel.build_header(preview, heading, primary), changes, risks)
         context: dict[str, object] = {
             "heading": heading,
             "panel": replace(panel, secondary=self._list_other_actions(preview)),

@@ -7,6 +7,7 @@ from dataclasses import replace
 from apps.playbooks.definition import EffectKind, Operation
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.outcomes.commits.code_changes import find_code_changes
+from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk
 from apps.rollbacks.views.plan_decision import ICONS, build_changes, get_icon
 from apps.web.decision_panel import Changes, Header, Link, Risk, RiskRank
@@ -28,6 +29,14 @@ def build_proposed_changes(preview: ProposalPreview, *, shows_target: bool) -> C
     if not shows_target:
         return changes
     return replace(changes, transitions=tuple(row for row in changes.transitions if row.kind != EffectKind.RELEASE))
+
+
+def list_cautions(preview: ProposalPreview, changes: RecentChanges) -> list[str]:
+    """Return the fact that speaks against the selected rollback, which its plan will store."""
+    changes = changes.with_replacement(preview.environment)
+    if preview.target is None:
+        return [changes.caution.text] if changes.caution else []
+    return list(filter(None, [changes.describe_caution(preview.target, preview.source)]))
 
 
 def list_target_risks(preview: ProposalPreview, target_risk: TargetRisk | None) -> list[Risk]:

@@ -14,8 +14,8 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment
@@ -24,6 +24,7 @@ from apps.incidents.impact import MAX_ENVIRONMENTS, list_statuses
 from apps.incidents.models import Incident
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plans
 from apps.rollbacks.advice.reproposal import get_form_values
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.views.approval_panel import list_reports
 from apps.rollbacks.groups.views.pages import get_progress_or_404
@@ -39,15 +40,18 @@ from apps.rollbacks.groups.views.proposal_form import (
 from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
+from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.proposals import get_reusable_reason
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.plan_decision import merge_facets
+from apps.rollbacks.views.proposal_panel import list_cautions
 from apps.rollbacks.views.proposal_pickers import attach_pickers, build_proposal_pickers
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.proposal_summary import ProposalSummary
-from apps.web.decision_panel import Changes, DecisionPanel, Header
+from apps.web.decision_panel import Changes, DecisionPanel, Header, Risk, RiskRank
 from apps.web.requests import Request
 
 SELECTED = {"selected": "on"}
@@ -165,7 +169,17 @@ def _build_panel(summary: ProposalSummary, environment_count: int) -> DecisionPa
     """The form's own rows show each environment's releases."""
     title = f"Roll back {environment_count if environment_count > 1 else 'several'} environments"
     header = Header(icon="undo-2", title=title, caption="One approval covers them all")
-    return summary.build_panel(header, Changes(facets=merge_facets(summary.previews)), ())
+    risks = [
+        Risk(RiskRank.WARNING, f"{item.label}:", item.value, code=SUGGESTION_FINDING_CODE)
+        for item in group_by_value(summary.previews, _list_cautions)
+    ]
+    return summary.build_panel(header, Changes(facets=merge_facets(summary.previews)), risks)
+
+
+def _list_cautions(preview: ProposalPreview) -> list[str]:
+    if not may(preview.requester, SEE_INTERNAL, preview.environment):
+        return []
+    return list_cautions(preview, diagnose(preview.environment, preview.incident).changes)
 
 
 def _get_initial_rows(request: Request, incident: Incident | None) -> Rows:
