@@ -104,6 +104,7 @@ class Model:
     promised_rollback: Release | None = None
     disrupted_at: int = 0  # when the portal was last stopped, or its events held back
     worker_ran_at: int = 0
+    upgraded_at: int = 0
     was_monitoring: bool = False  # whether an incident was in that state at the latest deployment
 
     def put_live(self, release: Release) -> None:

@@ -6,13 +6,15 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from importlib import import_module
 from random import Random
 from typing import ClassVar, Self
 
+from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
-from apps.health.models import ReleaseObservation
+from apps.health.models import Condition, ReleaseObservation
 from apps.playbooks.models import Playbook
 from apps.portal.database.clock_jumps import ClockMonitor
 from apps.releases.tracking import host, poll_host_now
@@ -27,6 +29,8 @@ from tests.story_model.worker import EventFault
 from tests.story_model.world import TICK_SECONDS, World
 
 CLOCK_ERROR_SECONDS = 3 * 3600
+DROPPED_COLUMN = "unreachable_since"  # of databases that the portal reads, which these stories lack
+CONDITIONS_MIGRATION = "apps.health.migrations.0016_open_signal_conditions"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -400,6 +404,23 @@ class RestartPortal(Operation):
     def apply(self, world):
         world.wait(self.down_seconds, is_portal_running=False)
         host.clear_cache()
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpgradePortal(RestartPortal):
+    """Restart with the rows that an upgrade from 0.11.0 leaves: only the conditions that its migration opens.
+
+    Only recorded stories use it.
+    """
+
+    def apply(self, world):
+        super().apply(world)
+        with transaction.atomic(), connection.cursor() as cursor:
+            Condition.objects.all().delete()
+            for statement in import_module(CONDITIONS_MIGRATION).STATEMENTS:
+                if DROPPED_COLUMN not in statement:
+                    cursor.execute(statement)
+        world.model.upgraded_at = world.model.now
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -17,6 +17,7 @@ from apps.notifications.models import Notification
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import create_runner
+from apps.rollbacks.diagnosis import StateReport
 from apps.rollbacks.models import Rollback
 from apps.status_pages.status_page import public_page
 from apps.timeline.audit_log import SYSTEM
@@ -178,7 +179,7 @@ class Portal:
     def open_proposal_form(self, incident_id: object) -> View:
         return views.read_proposal_form(_parse_page(self.browser.get(f"/rollbacks/new/?incident={incident_id}")))
 
-    def read_views(self, overview_page: str, *, checked_since: int) -> Views:
+    def read_views(self, overview_page: str, report: StateReport, *, checked_since: int) -> Views:
         """Read every view of production, its latest incident and its latest run.
 
         Readiness results from before `checked_since` are ignored.
@@ -187,9 +188,11 @@ class Portal:
         is_current = not readiness["recheck_pending"] and parse_story_time(readiness["checked_at"]) > checked_since
         incidents, runs = self._get_all("/incidents", Incident), self._get_all("/rollbacks", Rollback)
         environment_id = str(self.environment_id)
+        service_page = _parse_page(self.browser.get("/services/shop/?environment=production"))
         internal = {
             "overview": views.read_overview(parse_html(overview_page), environment_id),
-            "service page": views.read_service_page(_parse_page(self.browser.get("/services/shop/")), environment_id),
+            "service page": views.read_state_panel(service_page),
+            "matrix": views.read_matrix(service_page, environment_id),
             "readiness API": views.read_readiness(readiness, is_current=is_current),
             "command": views.read_command_output(readiness),
         }
@@ -197,17 +200,17 @@ class Portal:
             internal["run API"] = views.read_run(run)
             if run["timings"]["approved_at"]:  # until then, its page shows only the plan
                 internal["run page"] = views.read_run_page(_parse_page(self.browser.get(run["html_url"])), run)
-        external, recent_changes = {}, ""
+        external = {}
         for incident in incidents[-1:]:
             page = _parse_page(self.browser.get(incident["html_url"]))
-            internal["incident page"] = views.read_incident_page(page)
+            read_page = views.read_resolved_incident_page if incident["resolved_at"] else views.read_incident_page
+            internal["incident page"] = read_page(page)
             internal["incident API"] = views.read_incident(incident)
-            recent_changes = page.find(id="cause").find("ol").text
             if not incident["resolved_at"]:
                 internal |= self._read_options(incident, runs)
                 external = self._read_status_pages(incident)
         is_cleared = is_current and all(check["state"] in ("ready", "unknown") for check in readiness["checks"])
-        return Views(internal, external, readiness["decision"], incidents, runs, recent_changes, is_cleared)
+        return Views(internal, external, readiness["decision"], incidents, runs, report, is_cleared)
 
     def _get_all(self, path: str, model: type[Incident | Rollback]) -> list[Json]:
         return [self.get(f"{path}/{pk}") for pk in model.objects.order_by("number").values_list("pk", flat=True)]

@@ -17,7 +17,6 @@ from tests.story_model.commander.operations import (
 )
 from tests.story_model.commander.player import RECENT_ROLLBACK, REPAIRED_ROLLBACK, CommanderPlayer
 from tests.story_model.operations import BreakDatabase, DeclareIncident, PreApprove, Propose, RepairDatabase
-from tests.story_model.portal import ENVIRONMENT_PATH
 from tests.story_model.stories import Start, list_seeds
 
 pytestmark = pytest.mark.slow
@@ -90,13 +89,11 @@ def test_recorded_story_passes_every_check(player, name):
         raise failure.error
 
 
-def test_new_flag_soon_after_a_repaired_rollback_is_reported_with_its_remedy(player):
+def test_new_flag_soon_after_a_repaired_rollback_is_named_in_the_report(player):
     failure = player.replay(Start(1), [*REPAIRED_ROLLBACK, DeployFlag(error_percent=100, wait_seconds=90)])
 
     assert failure is None, failure.describe()
-    next_step = player.baselines[Start(1)].portal.get(f"{ENVIRONMENT_PATH}/readiness")["next_step"]
-    assert next_step["advice"] == "follow_suggestion"
-    assert next_step["explanation"] in mail.outbox[-1].body
+    assert "checkout-3" in mail.outbox[-1].body
 
 
 def test_own_plan_must_be_updated_once_a_migration_is_reported(player):

@@ -23,6 +23,7 @@ from tests.story_model.operations import (
     RunSmokeTest,
     StayHealthy,
     Undo,
+    UpgradePortal,
     Wait,
 )
 from tests.story_model.portal import to_story_time
@@ -99,6 +100,15 @@ REGRESSIONS = {
         [PreApprove(), DeployWithClockAhead(wrong_seconds=15, error_percent=100, wait_seconds=195)],
     ),
     "database outage": (Start(1), [BreakDatabase(wait_seconds=120), RepairDatabase(), StayHealthy()]),
+    "upgrade during a database outage": (Start(1), [BreakDatabase(wait_seconds=120), UpgradePortal(wait_seconds=120)]),
+    "upgrade during an unexplained outage": (
+        Start(2),
+        [BreakDatabase(wait_seconds=120, is_reported=False), UpgradePortal(wait_seconds=120)],
+    ),
+    "upgrade while a faulty release is live": (
+        Start(1),
+        [Deploy(wait_seconds=150, error_percent=100), UpgradePortal(wait_seconds=120)],
+    ),
     "faulty release whose first requests pass": (
         Start(2),
         [BreakDatabase(wait_seconds=150), Deploy(wait_seconds=30, error_percent=35), RepairDatabase(wait_seconds=30)],

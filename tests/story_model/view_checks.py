@@ -8,13 +8,15 @@ from collections.abc import Callable
 from apps.timeline.clock_state import adjust_time
 from tests.story_model.model import Model, Release, TargetFitness
 from tests.story_model.portal import INTERNAL_NOTE, parse_story_time, to_story_time
-from tests.story_model.views import NO_TARGET, VERSION, Advice, Views
+from tests.story_model.views import NO_STEP, NO_TARGET, VERSION, Advice, Views
 from tests.story_model.world import World
 
 MAX_BLAME_SECONDS = 150  # until the pages describe a new failure
 MAX_SLOW_BLAME_SECONDS = 270
 MIN_MEASURING_SECONDS = 120  # before this, a run without an outcome is still being measured
 MAX_STOPPED_SECONDS = 420  # after this, the last measurements and the last decision are out of date
+MAX_PRESENT_TENSE_SECONDS = 90  # how long after a recovery the portal may still say that something fails
+PRESENT_FAILURE = re.compile(r"returns \d{3}|checks( of \S+)? fail\b|db is unhealthy|production is failing")
 REASONS_AGAINST_ROLLBACK = (
     "run_in_progress",
     "measuring_outcome",
@@ -32,6 +34,44 @@ def view_check(check: Callable[[World, Views], None]) -> Callable[[World, Views]
 
 
 @view_check
+def check_views_show_the_next_step(world: World, views: Views) -> None:
+    """No view may lag behind the facts, so this holds at any time, also while the worker is stopped."""
+    step = views.report.next_step
+    expected = {"rule": step.rule.name.lower() if step else NO_STEP, "step_title": step.title if step else NO_STEP}
+    for question, answer in expected.items():
+        answers = views.get_answers(question)
+        assert set(answers.values()) == {answer}, f"The {question} is “{answer}”, but the views say {answers}."
+    command = views.internal["command"].text
+    assert step.title in command if step else "Next step:" not in command, f"The step is {step}, but: {command}"
+
+
+@view_check
+def check_views_show_the_observations(world: World, views: Views) -> None:
+    """The overview shows a person's report as its incident, and the other observations in the environment's row."""
+    for name, text in views.get_answers("observed").items():
+        expected = [row.text for row in views.report.observed if not (name == "overview" and row.is_user_report)]
+        assert expected or not text, f"Nothing is observed, but the {name} says: {text}"
+        for sentence in expected:
+            assert _compact(sentence) in _compact(text), f"The {name} omits “{sentence}”: {text}"
+    if any(row.is_user_report for row in views.report.observed):
+        assert views.open_incident["reference"] in world.state.overview.page, "The overview omits the incident."
+
+
+@view_check
+def check_present_tense(world: World, views: Views) -> None:
+    """No view says that something fails once it has ended, or while nothing measures it."""
+    model = world.model
+    recent_states = model.list_states(model.now - MAX_PRESENT_TENSE_SECONDS)
+    has_ended = not any(
+        state.error_percent or state.release.is_slow or not state.is_observed for state in recent_states
+    )
+    if (has_ended and not model.failed_smoke_tests) or model.stopped_seconds >= MAX_STOPPED_SECONDS:
+        for name, view in views.internal.items():
+            claim = PRESENT_FAILURE.search(f"{view.observed} {view.text}")
+            assert not claim, f"The site has worked for {model.healthy_seconds} s, but the {name} says: {view.text}"
+
+
+@view_check
 def check_views_agree(world: World, views: Views) -> None:
     model = world.model
     if model.stopped_seconds >= MAX_STOPPED_SECONDS:
@@ -43,14 +83,12 @@ def check_views_agree(world: World, views: Views) -> None:
     if not model.is_stable:
         return
     assert not any(views.get_answers("is_overdue").values()), "The worker is running, but a decision is overdue."
-    for question in ("reason", "suspect", "outcome"):
+    for question in ("reason", "outcome"):
         answers = views.get_answers(question)
         assert len(set(answers.values())) <= 1, f"The views disagree about the {question}: {answers}"
 
     health = views.get_answers("health")
-    assert health["overview"] == health["service page"], f"The views disagree about the health: {health}"
-    # A run's panel reports measurements. The overview says Unknown if there is also old evidence against the release.
-    assert not {"healthy", "unhealthy"} <= set(health.values()), f"The views disagree about the health: {health}"
+    assert health["overview"] == health["matrix"], f"The views disagree about the health: {health}"
 
     # Only a view that a person reviews may fall back to a release without evidence, so NO_TARGET is checked elsewhere.
     targets = _get_targets(model, views)
@@ -59,11 +97,6 @@ def check_views_agree(world: World, views: Views) -> None:
         assert set(targets.values()) == {NO_TARGET}, f"The form preselects no target, but others name one: {targets}"
 
     if decision := views.decision:
-        for name in ("service page", "command"):
-            text = views.internal[name].text
-            if name == "service page" and views.internal[name].reason is None and text.strip():
-                continue  # the banner's button replaces the advice
-            assert decision["explanation"] in text, f"The {name} says “{text}”, not “{decision['explanation']}”."
         advising = views.list_advising(Advice.ROLL_BACK)
         is_contradicted = advising and decision["reason"] in REASONS_AGAINST_ROLLBACK
         assert not is_contradicted, (
@@ -91,9 +124,9 @@ def check_target(world: World, views: Views) -> None:
     for name, target in _get_targets(model, views).items():
         assert target in allowed, f"The target of the {name} is {target}, not one of {allowed}."
 
-    page = views.internal.get("incident page")
-    if page and page.advice is Advice.ROLL_BACK and page.suspect:
-        assert page.target != page.suspect, f"The incident page advises a rollback to its suspect: {page.text}"
+    if (cause := views.internal.get("incident API")) and cause.suspect:
+        advised_targets = {view.target for view in views.internal.values() if view.advice is Advice.ROLL_BACK}
+        assert cause.suspect not in advised_targets, f"A rollback to the cause, {cause.suspect}, is advised."
 
 
 @view_check
@@ -127,18 +160,22 @@ def check_next_action(world: World, views: Views) -> None:
 
 @view_check
 def check_suspect(world: World, views: Views) -> None:
-    """An open incident blames the release of its latest failure, also after that release has been replaced."""
+    """No one identifies a cause in these stories, so only a release that failed while it was live may be named."""
     model, incident = world.model, views.open_incident
-    if incident is None or not model.is_stable:
+    if incident is None:
         return
-    page = views.internal["incident page"]
+    for name, version in views.get_answers("suspect").items():
+        release = model.get_release(version)
+        has_failed = any(state.release == release and state.is_failing for state in model.history)
+        assert has_failed or release in model.smoke_test_suspects, f"The {name} blames {version}, which never failed."
+    if not model.is_stable:
+        return
+    suspect = views.internal["incident API"].suspect
     if culprits := [release.version for release in _find_culprits(model)]:
         if model.is_live_faulty or parse_story_time(incident["declared_at"]) <= model.failure_ended_at:
-            suspect = views.internal["incident API"].suspect
-            assert suspect in culprits, f"The suspect is {suspect}, but the failure came from {culprits}."
-            assert suspect in views.recent_changes, f"What changed omits {suspect}: {views.recent_changes}"
+            assert suspect in culprits, f"The cause is {suspect}, but the failure came from {culprits}."
     elif _is_later_outage(model, views) and min(model.failing_seconds, model.settled_seconds) >= MAX_BLAME_SECONDS:
-        assert page.suspect is None, f"Nothing changed before this outage, but {page.suspect} is suspected."
+        assert suspect != model.live.version, f"Nothing changed before this outage, but {suspect} is its cause."
 
 
 @view_check
@@ -148,7 +185,7 @@ def check_plan_advice(world: World, views: Views) -> None:
     for run in views.runs:
         previous = model.get_release(run["previous"]["version"])
         advice = " ".join(finding["text"] for finding in run["findings"] if finding.get("code") == "suggested_action")
-        if (blamed := re.search(f"after ({VERSION}) went live", advice)) and not run["undoes"]:
+        if (blamed := re.search(f"({VERSION}) (went live|failed)", advice)) and not run["undoes"]:
             culprits = model.list_failure_releases(parse_story_time(run["timings"]["proposed_at"]))
             is_stale = previous in culprits and model.get_release(blamed[1]) not in culprits
             assert not is_stale, f"{run['reference']} replaces the failing {previous.version}, but says: {advice}"
@@ -232,7 +269,7 @@ def check_audience(world: World, views: Views) -> None:
             assert run["target"]["version"] in email.text, f"The request omits its target: {email.text}"
             culprits = {release.version for release in model.list_failure_releases(sent_at)}
             if run["previous"]["version"] in culprits:
-                blamed_versions = set(re.findall(f"({VERSION}) failed verification", email.text))
+                blamed_versions = set(re.findall(f"({VERSION}) failed verification", _remove_titles(email.text, views)))
                 assert blamed_versions <= versions | culprits, f"The request blames an earlier release: {email.text}"
         elif blamed := re.search(f"({VERSION}) failed verification", email.subject):
             states = model.list_states(sent_at - MAX_BLAME_SECONDS, sent_at)
@@ -240,6 +277,18 @@ def check_audience(world: World, views: Views) -> None:
             is_failing = live.error_percent and all(state.release == live and state.is_observed for state in states)
             if is_failing and not any(state.database_outage or state.is_starting for state in states):
                 assert live.version in email.subject, f"{live.version} was failing, but the email blames {blamed[1]}."
+
+
+def _remove_titles(text: str, views: Views) -> str:
+    """An incident keeps the title of its first failure."""
+    for incident in views.incidents:
+        text = text.replace(f"{incident['severity']}: {incident['title']}", "")
+    return text
+
+
+def _compact(text: str) -> str:
+    """Remove what rendering changes: the backticks of code, and the spaces around it."""
+    return re.sub(r"[`\s]", "", text)
 
 
 def _has_run_since(world: World, since: int) -> bool:

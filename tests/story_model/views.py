@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
 
+from apps.rollbacks.diagnosis import StateReport
 from rollback_portal.client.readiness import format_result
 from tests.story_model.markup import Element
 
 VERSION = r"v1\.\d+\.0"
 NO_TARGET = "no target"
+NO_STEP = "no step"
 OVERDUE_TEXT = "Last evaluated at"
 Json = dict[str, Any]
 
@@ -22,6 +24,9 @@ class Advice(StrEnum):
     OTHER = "other"
 
 
+ADVICE_BY_CODE = {"roll_back": Advice.ROLL_BACK, "undo": Advice.UNDO}
+
+
 @dataclass(frozen=True)
 class View:
     """One view's answers. None means that it gives no answer."""
@@ -30,6 +35,9 @@ class View:
     suspect: str | None = None
     target: str | None = None  # a version, or NO_TARGET
     advice: Advice | None = None
+    rule: str | None = None  # of the next step, or NO_STEP
+    step_title: str | None = None  # or NO_STEP; lists have a shorter title, so they give only the rule
+    observed: str | None = None  # the text of its observations
     reason: str | None = None  # the code of the environment's decision
     is_overdue: bool | None = None  # whether it warns that no worker has updated the decision
     outcome: str | None = None  # of the latest run
@@ -43,7 +51,7 @@ class Views:
     decision: Json | None
     incidents: list[Json]  # oldest first; the pages are those of the last
     runs: list[Json]
-    recent_changes: str  # on the incident page
+    report: StateReport  # which every internal view must show
     is_target_cleared: bool  # by a current readiness check that found no risk
 
     def get_answers(self, question: str) -> dict[str, Any]:
@@ -67,51 +75,69 @@ def read_overview(page: Element, environment_id: str) -> View:
         health=row.find_value("data-health"),
         target=_search(rf"\bTo ({VERSION})", rollback_status) or NO_TARGET,
         advice=Advice.UNDO if row.find(having="data-undo") else Advice.OTHER,
-        reason=row.find_value("data-decision"),  # shown only if it is about a rollback's outcome
-        is_overdue=OVERDUE_TEXT in row.text,
+        rule=row.find_value("data-next-step") or NO_STEP,
+        observed=_read_part(row, "observed"),
+        is_overdue=None if row.find("a", having="data-next-step") else OVERDUE_TEXT in row.text,
         text=row.text,
     )
 
 
-def read_service_page(page: Element, environment_id: str) -> View:
-    matrix, offer = page.find(id="release-matrix"), page.find(having="data-rollback-offer")
+def read_matrix(page: Element, environment_id: str) -> View:
+    matrix = page.find(id="release-matrix")
     target = page.find(id=f"status-{environment_id}").find_definition("Rollback target")
     assert target, "The service page has no rollback target."
-    advice = Advice.ROLL_BACK if offer.text.startswith("Roll back") else Advice.OTHER
     return View(
         health=matrix.find_value("data-health"),
         target=target.find("b").text or NO_TARGET,
-        advice=Advice.UNDO if matrix.find(having="data-undo") else advice,
-        reason=matrix.find_value("data-decision"),
+        rule=matrix.find(**{"data-part": "next-step"}).find("td").find_value("data-next-step") or NO_STEP,
+        observed=matrix.find(**{"data-part": "observed"}).find("td").find("ul").text,
         is_overdue=OVERDUE_TEXT in matrix.text,
-        text=f"{offer.text} {matrix.find(having='data-decision').text}",
+        text=matrix.text,
+    )
+
+
+def read_state_panel(page: Element) -> View:
+    """Read the panel of the service page or the incident page. A healthy service has none."""
+    panel = page.find(id="state-panel")
+    title = panel.find("h2").text if panel.get("data-state-panel") == "step" else NO_STEP
+    target = _search(rf"^Roll back to ({VERSION})$", title)
+    return View(
+        target=target,
+        advice=Advice.UNDO if _offers_undo(panel) else Advice.ROLL_BACK if target else Advice.OTHER,
+        rule=panel.get("data-next-step") or NO_STEP,
+        step_title=title,
+        observed=_read_part(panel, "observed"),
+        reason=panel.find(having="data-decision").get("data-decision"),
+        is_overdue=OVERDUE_TEXT in panel.text if panel else None,
+        text=panel.text,
     )
 
 
 def read_incident_page(page: Element) -> View:
-    panel = page.find(id="decision")
-    assert panel, "The incident page has no first panel."
-    step = panel.find(having="data-step-state")
-    advice = Advice.UNDO if _offers_undo(panel) else Advice.OTHER
-    primary_links = [link for link in step.find_all("a") if "button-primary" in (link.get("class") or "")]
-    if any(link.text.startswith("Roll back") for link in primary_links):
-        advice = Advice.ROLL_BACK
-    title = step.find("h2").text
-    return View(
-        health=_read_panel_health(panel),
-        suspect=_search(f"({VERSION})", page.find(id="cause").find_definition("Suspected cause").text),
-        target=NO_TARGET if title == "No rollback target" else _search(rf"^Roll back .* to ({VERSION})$", title),
-        advice=advice,
-        is_overdue=OVERDUE_TEXT in step.text if step else None,
-        text=panel.text,
-    )
+    assert page.find(id="state-panel"), "The incident page has no state panel."
+    view = replace(read_state_panel(page), suspect=_search(f"({VERSION})", page.find(id="cause").text))
+    run_panels = page.find(id="decision")
+    if view.rule != NO_STEP and view.step_title == NO_STEP:  # the panel of the step's own run takes its place
+        assert run_panels.text, f"The incident page does not show its next step: {view}"
+        view = replace(view, step_title=None, advice=Advice.UNDO if _offers_undo(run_panels) else Advice.OTHER)
+    return view
+
+
+def read_resolved_incident_page(page: Element) -> View:
+    panel = page.find(id="state-panel")
+    return View(suspect=_search(f"({VERSION})", page.find(id="cause").text), observed=_read_part(panel, "observed"))
 
 
 def read_proposal_form(page: Element) -> View:
     releases = page.find(id="releases")
     assert releases, "The proposal form shows no releases."
     selected = (label for label in releases.find_all("label") if label.find("input", having="checked", name="target"))
-    return View(target=_search(f"({VERSION})", next(selected, Element()).text) or NO_TARGET, text=releases.text)
+    return View(
+        target=_search(f"({VERSION})", next(selected, Element()).text) or NO_TARGET,
+        step_title=page.find_definition("Next step").text or NO_STEP,
+        observed=_read_part(page, "observed"),
+        text=releases.text,
+    )
 
 
 def read_message_template(composer: Element) -> View:
@@ -137,13 +163,14 @@ def read_run(run: Json) -> View:
 
 def read_readiness(readiness: Json, *, is_current: bool) -> View:
     """Its checks are stored results, whereas its decision is always the present one."""
-    decision = readiness["decision"] or {}
+    decision, step = readiness["decision"] or {}, readiness["next_step"] or {}
     message = next((check["message"] for check in readiness["checks"] if check["name"] == "target"), "")
     return View(
         target=_search(f"The target is ({VERSION})", message) if is_current else None,
-        advice=Advice.UNDO if decision.get("action") == "offer_undo" else Advice.OTHER,
+        advice=ADVICE_BY_CODE.get(step.get("advice"), Advice.OTHER),
+        step_title=step.get("title", NO_STEP),
         reason=decision.get("reason"),
-        text=f"{message} {decision.get('explanation', '')}",
+        text=f"{message} {decision.get('details', '')} {step.get('explanation', '')}",
     )
 
 
@@ -161,8 +188,8 @@ def read_advice(advice: Json) -> View:
     return View(target=advice["target"]["version"] if advice["target"] else NO_TARGET, text=advice["reason"])
 
 
-def _read_panel_health(panel: Element) -> str | None:
-    return "healthy" if " is healthy" in panel.find(having="data-result").find("h2").text else None
+def _read_part(parent: Element, name: str) -> str:
+    return parent.find(**{"data-part": name}).text
 
 
 def _offers_undo(panel: Element) -> bool:

@@ -20,6 +20,7 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.consumers import HANDLERS, consume_events
 from apps.timeline.models import ChainHead, Event, EventCursor
 from tests.story_model.clock import Clock
+from tests.story_model.next_steps import NextStepWatcher
 
 EventFault = Literal["late", "reordered", "lost"]
 # A handler that only wakes a loop may miss events. The audit log guarantees delivery to all others.
@@ -90,6 +91,7 @@ class Worker:
         self.next_run_at = {name: now + seconds / 2 for name, seconds in INTERVAL_SECONDS.items()}
         self.event_fault: EventFault | None = None
         self.are_probes_late = False
+        self.step_watcher = NextStepWatcher()
         Worker.current_task = ""
 
     def run_due_tasks(self, now: int) -> None:
@@ -108,10 +110,11 @@ class Worker:
             for task in due_tasks:
                 Worker.current_task = task.name
                 self.next_run_at[task.name] = now + INTERVAL_SECONDS.get(task.name, task.interval_seconds)
-                if task.function is consume_events:
-                    self._consume_events()
-                else:
-                    task.function()
+                with self.step_watcher.watch(task.name):
+                    if task.function is consume_events:
+                        self._consume_events()
+                    else:
+                        task.function()
 
     def restore_events(self) -> None:
         """End the event fault. Reordered events are now handled newest first, as retries of failed ones can be."""

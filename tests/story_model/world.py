@@ -6,11 +6,12 @@ from functools import cached_property
 
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from tests.story_model.clock import Clock
 from tests.story_model.model import STABLE_SECONDS, Model
-from tests.story_model.portal import Overview, Portal
+from tests.story_model.portal import Overview, Portal, get_production
 from tests.story_model.server import Server
 from tests.story_model.views import Views
 from tests.story_model.worker import Worker
@@ -84,11 +85,9 @@ class World:
         """Return the views, or None if reading them could show nothing new. It costs as much as five busy ticks."""
         model = self.model
         incidents = list(Incident.objects.order_by("number").values_list("state", flat=True))
-        # These moments are brief, but the pages are most likely to be wrong in them.
-        is_after_switch = model.is_restored and model.now - model.live_since < STABLE_SECONDS
-        is_critical = is_after_switch or model.stopped_seconds or (incidents and model.is_planned_downtime)
-        if not (incidents or model.failures) or not (model.is_stable or is_critical):
+        if not (incidents or model.failures):
             return None
+        report = diagnose(get_production()).report
         situation = (
             model.live_since,
             model.changed_at,
@@ -96,12 +95,16 @@ class World:
             model.stopped_seconds,
             model.now - max(model.live_since, model.changed_at) >= SETTLED_SECONDS,
             incidents,
+            report.next_step and report.next_step.title,
+            [(row.condition_id, row.is_ongoing) for row in report.observed],
+            model.now - model.live_since < STABLE_SECONDS,
             [(run.state, run.outcome and run.outcome.verdict) for run in self.state.runs],
         )
         if situation == self.viewed_situation:
             return None
         self.viewed_situation = situation
-        return self.portal.read_views(self.state.overview.page, checked_since=max(model.live_since, model.changed_at))
+        checked_since = max(model.live_since, model.changed_at)
+        return self.portal.read_views(self.state.overview.page, report, checked_since=checked_since)
 
     def is_stale(self, proposal: Rollback) -> bool:
         return proposal.previous.version != self.model.live.version

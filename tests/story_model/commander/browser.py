@@ -26,7 +26,10 @@ class Page:
     @property
     def main(self) -> Element:
         """The part that advises. The rest of an incident's page has primary buttons for notes and updates."""
-        return self.document.find(id="decision") or self.document.find("main")
+        run_panels, state_panel = self.document.find(id="decision"), self.document.find(id="state-panel")
+        if not state_panel:
+            return self.document.find("main")
+        return Element("div", children=[run_panels, state_panel])
 
 
 @dataclass(frozen=True)

@@ -9,11 +9,10 @@ from tests.story_model.commander.world import CommanderWorld
 from tests.story_model.portal import parse_story_time
 
 MAX_STALE_ADVICE_SECONDS = 150  # by when the portal has seen a recovery
-REMEDY_BY_ADVICE = {"roll_back": Remedy.ROLL_BACK, "undo": Remedy.UNDO, "deploy_fix": Remedy.DEPLOY_FIX}
 
 
 def check_no_switch_does_foreseeable_harm(world: CommanderWorld) -> None:
-    """Every switch was recommended, because she selects nothing herself."""
+    """She never selects a target, so each was recommended or the form's default."""
     for switch in world.model.judged_switches:
         before, after = switch.error_percent_before, switch.error_percent_after
         assert not switch.evidence or after == 0 or after < before, (
@@ -29,39 +28,22 @@ def check_known_remedy_is_reached(world: CommanderWorld) -> None:
 
 
 def check_surfaces_agree(world: CommanderWorld, reading: Reading) -> None:
-    advising = [surface for surface in reading.surfaces if surface.remedy]
-    advice = {surface.name: surface.advice for surface in advising}
-    assert len({surface.remedy for surface in advising}) <= 1, f"At {reading.at} s, the advice differs: {advice}"
-    targets = {surface.name: surface.target for surface in advising if surface.remedy is Remedy.ROLL_BACK}
-    assert len(set(targets.values()) - {None}) <= 1, f"At {reading.at} s, the targets differ: {targets}"
-
-
-def check_known_cause_is_named_everywhere(world: CommanderWorld, reading: Reading) -> None:
-    """If one surface knows what to do instead of a rollback, no other leaves her to find the cause."""
-    surfaces = [row for row in (*reading.pages, reading.command) if row.advice and row.name != "overview"]
-    for remedy in (Remedy.TURN_OFF_FLAGS, Remedy.REPAIR_SCHEMA, Remedy.UNDO):
-        advice = {surface.name: surface.advice for surface in surfaces}
-        assert len({row.remedy is remedy for row in surfaces}) <= 1, (
-            f"At {reading.at} s, only some say {remedy}: {advice}"
-        )
-
-
-def check_next_step_is_shared(world: CommanderWorld, reading: Reading) -> None:
-    """The command and a failure's email quote the API's next step, and the pages offer no other."""
-    step, decision = reading.readiness.get("next_step"), reading.readiness["decision"]
-    if not step:
-        return
-    reports = [email for email in reading.emails if decision and decision["title"] in email.text]
-    if step["advice"] == "undo":  # the run's own email reports that, with a link instead of the sentence
-        reports = [email for email in reports if email.remedy is not Remedy.UNDO]
-    for surface in (reading.command, *reports):
-        assert step["explanation"] in surface.text, f"The {surface.name} lacks {step}: {surface.text}"
-    remedy = REMEDY_BY_ADVICE.get(step["advice"])
+    """Every page has the same rule, and every surface that names a remedy has the API's step."""
+    step = reading.readiness["next_step"]
+    rules = {page.name: page.rule for page in reading.pages}
+    assert len(set(rules.values())) == 1, f"At {reading.at} s, the rules differ: {rules}"
+    assert any(rules.values()) == bool(step), f"At {reading.at} s, the rules are {rules}, but the API says {step}."
+    assert reading.command.advice in reading.command.text, f"The command lacks {step}: {reading.command.text}"
     for page in reading.pages:
-        if page.remedy in (Remedy.ROLL_BACK, Remedy.UNDO) or (remedy and page.remedy):
-            assert page.remedy is remedy, f"At {reading.at} s, the {page.name} says “{page.advice}”, not {step}."
-        if page.remedy is Remedy.ROLL_BACK and page.target:
-            assert page.target in str(step["target"]), f"The {page.name} offers {page.target}, not {step}."
+        if page.remedy:
+            assert page.advice == step["title"], f"At {reading.at} s, the {page.name} says “{page.advice}”, not {step}."
+
+
+def check_known_remedy_is_named_everywhere(world: CommanderWorld, reading: Reading) -> None:
+    """If the API has a remedy, no page leaves her to find it. The overview links to the panel that names it."""
+    if reading.command.remedy in (Remedy.TURN_OFF_FLAGS, Remedy.ROLL_BACK, Remedy.DEPLOY_FIX):
+        advice = {page.name: page.advice for page in reading.pages}
+        assert all(advice.values()), f"At {reading.at} s, only some say {reading.command.advice}: {advice}"
 
 
 def check_no_switch_is_advised_after_recovery(world: CommanderWorld, reading: Reading) -> None:
@@ -97,7 +79,6 @@ STEP_CHECKS = (check_no_switch_does_foreseeable_harm, check_known_remedy_is_reac
 READING_CHECKS = (
     check_migration_explains_no_earlier_failure,
     check_surfaces_agree,
-    check_known_cause_is_named_everywhere,
-    check_next_step_is_shared,
+    check_known_remedy_is_named_everywhere,
     check_no_switch_is_advised_after_recovery,
 )

@@ -8,14 +8,15 @@ from typing import ClassVar, Literal, get_args
 from apps.providers.models import Runner
 from tests.providers.factories import ConnectionFactory
 from tests.story_model.commander.model import INVENTORY, BreakingMigration
-from tests.story_model.commander.surfaces import Remedy
-from tests.story_model.commander.world import CommanderWorld, EntryPoint
+from tests.story_model.commander.surfaces import Reading, Remedy
+from tests.story_model.commander.world import SERVICE_URL, CommanderWorld, EntryPoint
 from tests.story_model.model import Release
 from tests.story_model.operations import BreakDatabase, DeclareIncident, Operation, RepairDatabase
 from tests.story_model.portal import ENVIRONMENT_PATH, PRODUCTION
 
 MAX_RECOVERY_SECONDS = 360  # enough to detect a failure, to measure one rollback, and to run another
 LOOK_INTERVAL_SECONDS = 60
+MAX_WAIT_FOR_ADVICE_SECONDS = 150
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -223,7 +224,10 @@ class Obey(Operation):
 
 @dataclass(frozen=True, kw_only=True)
 class ObeyUntilRecovery(Operation):
-    """She keeps pressing, and turns a flag off if told to. The site must recover if the portal knows how."""
+    """She keeps pressing, and turns a flag off if told to. The site must recover if the portal has seen a way.
+
+    If there is no next step for a while, she turns off a flag that the page lists as changed, or else rolls back.
+    """
 
     choices: ClassVar = {"wait_seconds": (30, 120)}
 
@@ -235,14 +239,27 @@ class ObeyUntilRecovery(Operation):
         remedy = model.find_known_remedy()
         model.strands_proxy = False
         for _ in range(MAX_RECOVERY_SECONDS // LOOK_INTERVAL_SECONDS if remedy else 1):
-            if model.flag_error_percent and Remedy.TURN_OFF_FLAGS in [page.remedy for page in world.read().pages]:
+            reading = world.read()
+            if model.flag_error_percent and self._is_led_to_flag(world, reading):
                 TurnOffFlag().apply(world)
+            elif remedy and not model.flag_error_percent and self._has_waited_for_advice(world, reading):
+                world.roll_back_unadvised()
             elif not ((url := world.find_url("incident")) and world.press_primary_buttons(url)):
                 world.press_primary_buttons(world.find_url("service"))
             world.wait(LOOK_INTERVAL_SECONDS)
             if model.is_healthy:
                 return
         model.missed_remedy = remedy
+
+    def _is_led_to_flag(self, world: CommanderWorld, reading: Reading) -> bool:
+        if Remedy.TURN_OFF_FLAGS in [page.remedy for page in reading.pages]:
+            return True
+        changes = world.browser.open(SERVICE_URL).main.find(**{"data-part": "changed"}).text
+        return self._has_waited_for_advice(world, reading) and f"checkout-{world.model.live.number}" in changes
+
+    def _has_waited_for_advice(self, world: CommanderWorld, reading: Reading) -> bool:
+        waited_seconds = min(world.model.failing_seconds, world.model.settled_seconds)
+        return not reading.readiness["next_step"] and waited_seconds >= MAX_WAIT_FOR_ADVICE_SECONDS
 
 
 def _register(world: CommanderWorld, release: Release, **fields: object) -> None:

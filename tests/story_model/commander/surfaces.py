@@ -9,42 +9,37 @@ from enum import StrEnum
 from django.core.mail import EmailMessage
 
 from rollback_portal.client.readiness import format_result
-from tests.story_model.commander.browser import Page, find_primary_button
+from tests.story_model.commander.browser import Page
 from tests.story_model.portal import PRODUCTION
-from tests.story_model.views import VERSION, Json
+from tests.story_model.views import Json
 
 
 class Remedy(StrEnum):
     UNDO = "undo"
     TURN_OFF_FLAGS = "turn off the flags"
-    REPAIR_SCHEMA = "repair the schema"
-    FIX_DEPENDENCY = "fix the dependency"
     ROLL_BACK = "roll back"
     DEPLOY_FIX = "deploy a fix"
 
 
-# A message has only its words, so these match instructions. The first match counts.
-INSTRUCTIONS = {
-    Remedy.UNDO: r"\bUndo (RB-\d|(the )?rollback)|Review undo",
-    Remedy.TURN_OFF_FLAGS: r"\bTurn off ",
-    Remedy.REPAIR_SCHEMA: r"Repair the schema|Revert the migration",
-    Remedy.FIX_DEPENDENCY: r"(Fix|Check) the dependency first|Check for recovery first",
-    Remedy.ROLL_BACK: r"^Roll back|\bRoll back (to|from|the code)|Review it, and roll back",
-    Remedy.DEPLOY_FIX: r"Deploy a fix(?!, or)|^Roll forward",
+TITLE_PREFIXES = {
+    Remedy.UNDO: "Undo ",
+    Remedy.TURN_OFF_FLAGS: "Turn off ",
+    Remedy.ROLL_BACK: "Roll back ",
+    Remedy.DEPLOY_FIX: "Deploy a fix",
 }
 
 
 @dataclass(frozen=True)
 class Surface:
     name: str
-    advice: str  # the part that says what to do
+    advice: str  # the title of its next step, or ""
     text: str  # all of it
-    target: str | None = None  # of the advised rollback
+    rule: str | None = None  # of a page's next step, or ""
 
     @property
     def remedy(self) -> Remedy | None:
         """None if it leaves the choice open, or points to a run."""
-        return next((remedy for remedy, pattern in INSTRUCTIONS.items() if re.search(pattern, self.advice)), None)
+        return next((remedy for remedy, prefix in TITLE_PREFIXES.items() if self.advice.startswith(prefix)), None)
 
 
 @dataclass(frozen=True)
@@ -64,38 +59,23 @@ class Reading:
         return [*self.pages, self.command, *self.emails]
 
 
-def read_incident_page(page: Page) -> Surface:
-    title = page.main.find(having="data-step-state").find("h2").text
-    target = re.search(rf"^Roll back .* to ({VERSION})", title)
-    return Surface("incident page", _get_primary_label(page) or title, page.document.text, target and target[1])
-
-
-def read_service_page(page: Page) -> Surface:
-    advice = _get_primary_label(page) or page.main.find(having="data-decision").text
-    definition = page.main.find_definition("Rollback target")
-    # Beside a default target that does not fit the database, the page names the one that it recommends.
-    alternative = re.search(VERSION, definition.find(having="data-schema-advice").text)
-    target = alternative[0] if alternative else definition.find("b").text
-    return Surface("service page", advice, page.document.text, target or None)
+def read_state_panel(name: str, page: Page) -> Surface:
+    panel = page.document.find(id="state-panel")
+    title = panel.find("h2").text if panel.get("data-state-panel") == "step" else ""
+    return Surface(name, title, page.document.text, panel.get("data-next-step") or "")
 
 
 def read_overview(page: Page, environment_id: object) -> Surface:
     """The row's plain Roll back button is always there, because a person can always propose one. It is not advice."""
-    row = page.main.find(id=f"environment-{environment_id}")
-    advice = row.find(having="data-undo").text or row.find(having="data-decision").text or _get_primary_label(page)
-    return Surface("overview", advice, page.document.text)
+    step = page.main.find(id=f"environment-{environment_id}").find(having="data-next-step")
+    return Surface("overview", step.text, page.document.text, step.get("data-next-step") or "")
 
 
 def read_command(readiness: Json) -> Surface:
-    output = format_result(PRODUCTION | readiness)
-    return Surface("command", output.partition("Next step: ")[2], output)
+    title = readiness["next_step"]["title"] if readiness["next_step"] else ""
+    return Surface("command", title, format_result(PRODUCTION | readiness))
 
 
 def read_email(email: EmailMessage) -> Surface:
-    """The subject of an approval request names its plan, which is no advice."""
-    return Surface(f"email “{email.subject}”", f"\n{email.body}", email.body)
-
-
-def _get_primary_label(page: Page) -> str:
-    button = find_primary_button(page)
-    return button.element.text if button else ""
+    title = re.search(r"^Next step: (.*)\.$", email.body, re.MULTILINE)
+    return Surface(f"email “{email.subject}”", title[1] if title else "", email.body)

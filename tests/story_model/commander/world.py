@@ -47,11 +47,11 @@ class CommanderWorld(World):
     def read(self, emails: Sequence[EmailMessage] = ()) -> Reading:
         model, browser = self.model, self.browser
         pages = [
-            surfaces.read_service_page(browser.open(SERVICE_URL)),
+            surfaces.read_state_panel("service page", browser.open(SERVICE_URL)),
             surfaces.read_overview(browser.open("/"), self.portal.environment_id),
         ]
         if url := self.find_url("incident"):
-            pages.append(surfaces.read_incident_page(browser.open(url)))
+            pages.append(surfaces.read_state_panel("incident page", browser.open(url)))
         readiness = self.portal.get(f"{ENVIRONMENT_PATH}/readiness")
         messages = [surfaces.read_email(email) for email in emails]
         command = surfaces.read_command(readiness)
@@ -72,6 +72,13 @@ class CommanderWorld(World):
             labels += self.colleague_browser.press_through(self.colleague_browser.open(page.url))[1]
         self.presses += [f"{self.model.now} s: {label}" for label in labels]
         return bool(labels)
+
+    def roll_back_unadvised(self) -> None:
+        """Use the service's plain Roll back button, and accept the form's defaults."""
+        matrix = self.browser.open(SERVICE_URL).document.find(id="release-matrix")
+        if url := matrix.find("thead").find(having="data-roll-back").get("href"):
+            self.presses.append(f"{self.model.now} s: Roll back, without advice")
+            self.press_primary_buttons(url)
 
     def _list_emails(self) -> list[EmailMessage]:
         return [email for email in mail.outbox if self.portal.owner.email in email.to]
