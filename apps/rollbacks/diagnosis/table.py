@@ -23,6 +23,7 @@ MAX_REPORT_DELAY = timedelta(days=1)  # a report within this time of a release c
 URGENT_SEVERITIES = (Severity.P0, Severity.P1)
 # These stay open after a remedy, whether or not it has worked.
 LASTING_KINDS = (ConditionKind.VERIFICATION, ConditionKind.SMOKE_TEST, ConditionKind.USER_REPORT)
+EVENT_KINDS = (*LASTING_KINDS, ConditionKind.ROLLOUT, ConditionKind.TRIGGER)  # worded as something that happened
 
 
 def select_next_step(state: State) -> NextStep | None:
@@ -37,9 +38,10 @@ def select_next_step(state: State) -> NextStep | None:
 
 def observe(condition: Condition, state: State) -> Observation:
     """State a condition that has not been seen lately in the past tense, with the time of its last sighting."""
-    is_ongoing = is_current(condition, state.environment, state.now)
-    at = condition.since if is_ongoing else condition.last_seen_at
-    text = describe_condition(condition, is_current=is_ongoing)
+    is_fresh = is_current(condition, state.environment, state.now)
+    at = condition.since if is_fresh else condition.last_seen_at
+    text = describe_condition(condition, is_current=is_fresh)
+    is_ongoing = is_fresh and condition.kind not in EVENT_KINDS
     return Observation(at, text, is_ongoing, condition.pk, condition.kind)
 
 
