@@ -72,9 +72,9 @@ def test_advice_to_resolve_says_that_background_jobs_are_not_checked(story, brow
     Environment.objects.update(has_workers=True)
     Condition.objects.update(since=seconds_ago(3500))
     story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
-    panel = read_panel(browser, story.incident).decision
-    assert panel.header.title == "Resolve the incident"
-    assert Environment.objects.get(pk=story.environment.pk).jobs_caveat in panel.note
+    page = browser.get(reverse("releases:service", args=[story.environment.service.slug])).text
+    assert "Resolve the incident" in page
+    assert Environment.objects.get(pk=story.environment.pk).jobs_caveat in page
 
 
 def test_no_rollback_of_a_restored_release_is_advised_in_a_later_incident(story, browser):

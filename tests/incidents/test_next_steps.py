@@ -19,7 +19,7 @@ from apps.rollbacks.diagnosis import Advice, diagnose, load_reports
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.health.support.evidence import deploy, record_rounds, seconds_ago
+from tests.health.support.evidence import deploy, fail_verification, record_rounds, seconds_ago
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 from tests.incidents.support.suspects import start_story
 from tests.support.conditions import record_stored_facts
@@ -191,8 +191,19 @@ def test_stuck_rollout_is_rolled_back_to_the_release_that_serves(story):
     story.register("v3", ago=700)
     story.report_rollout("v1", "v3", "The image cannot be pulled.")
     open_condition(story.environment, "rollout", ago=100)
+    assert read_title(story) == "Roll back to v1"
     record_recoveries()
     assert read_title(story) == "Roll back to v1"
+
+
+def test_later_release_gets_its_own_remedy_before_the_incident_has_recorded_its_failure(story):
+    story.deploy("v3", ago=2000, commit="abc1234")
+    story.verify(ago=1900)
+    story.deploy("v3", ago=100, commit="abc1234", reference="dpl_4", env_changes=["DATABASE_PATH"])
+    fail_verification(story.environment)
+    assert read_title(story) == "Restore the previous configuration"
+    record_recoveries()
+    assert read_title(story) == "Restore the previous configuration"
 
 
 def test_rollback_that_helped_is_followed_by_resolving_and_then_by_the_fix(story):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from copy import copy
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import cached_property
 
 from apps.deployments.models import Environment
@@ -36,13 +37,17 @@ class Diagnosis:
     @cached_property
     def failure(self) -> PresentFailure:
         """The incident's present failure or else the measured one. If there is neither, one that begins now."""
-        environment = self.environment
-        if self.incident:
-            return get_present_failure(self.incident, environment.pk)
-        if self._state.incidents:
-            return get_present_failure(self._localise(self._state.incidents[-1].incident), environment.pk)
-        started_at = self._state.failure_started_at or self._state.now
-        return PresentFailure(started_at, detected_at=self._state.now)
+        incident = self.incident
+        if incident is None and self._state.incidents:
+            incident = self._localise(self._state.incidents[-1].incident)
+        if incident is None:
+            return PresentFailure(self._state.failure_started_at or self._state.now, detected_at=self._state.now)
+        failure = get_present_failure(incident, self.environment.pk)
+        # The incident records a later release's failure only when a worker has seen it.
+        released_at = None if failure.closed_at else _get_faulty_release_time(self.environment)
+        if released_at and released_at > max(failure.started_at, failure.detected_at):
+            return replace(failure, started_at=released_at, detected_at=released_at, is_first=False)
+        return failure
 
     @cached_property
     def changes(self) -> RecentChanges:
@@ -96,6 +101,15 @@ class Diagnosis:
         local, live = copy(incident), self.environment.live
         local.suspect = live if live and live.has_same_release(incident.suspect) else None
         return local
+
+
+def _get_faulty_release_time(environment: Environment) -> datetime | None:
+    """Return when a new release whose rollout is stuck, or that has failed verification, was released."""
+    if stuck := environment.stuck_upgrade:
+        return stuck.deployed_at
+    live = environment.live
+    is_new_and_failed = live is not None and live.has_failed_verification and live.went_live_at == live.served_at
+    return environment.live_since if is_new_and_failed else None
 
 
 def diagnose(environment: Environment, incident: Incident | None = None) -> Diagnosis:

@@ -21,6 +21,7 @@ from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.health.support.evidence import deploy, fail_verification, seconds_ago
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 from tests.metrics.history_builder import HistoryBuilder
+from tests.support.conditions import record_stored_facts
 
 
 @dataclass
@@ -51,6 +52,7 @@ class Story:
         fail_verification(self.environment, ago=ago)
         ReleaseObservation.objects.filter(live_period__ended_at=None).update(state="verified", found_regression=False)
         Deployment.objects.filter(pk=self.environment.live_id).update(verification_state="verified")
+        record_stored_facts()
 
     def fail(self):
         fail_verification(self.environment)

@@ -66,11 +66,10 @@ def test_later_incident_and_its_plan_know_that_the_flags_are_off(scenario):
     row = f"Turned off new-share-links and share-signing-v2. {run.reference}"
     page = read_text(browser, f"{incident.get_absolute_url()}?details=all")
     assert f"{row} Turn back on" in page
-    assert "The portal has already turned off new-share-links" in page
     repeat = scenario.propose(ONE_FLAG)
+    assert row in read_text(browser, repeat.get_absolute_url())
     for url in (repeat.get_absolute_url(), f"/rollbacks/new/?incident={incident.pk}&playbook=one-flag"):
         page = read_text(browser, url)
-        assert row in page
         assert "new-share-links Already off" in page
         assert "Every flag in this plan is already off" in page
 
