@@ -33,7 +33,7 @@ from apps.health.run_outcome import RegressionChange
 from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, SeriesKey, filter_measured, group_by_series, to_samples
 from apps.health.samples.readings import is_stale
 from apps.health.samples.rounds import Median
-from apps.health.signals import Signal, Unit, format_percent
+from apps.health.signals import format_percent
 from apps.health.smoke_tests import filter_smoke_tests, select_results
 from apps.health.status import Measurement
 from apps.health.symptoms import SymptomKind, list_symptoms, parse_symptoms
@@ -73,17 +73,11 @@ class Regression:
         times = sorted(values, reverse=True)[: LATENCY_ROUNDS if is_url else 1]
         value = median(values[at] for at in times)
         stale = is_stale(self.environment, times[0], now) if is_url else now - times[0] > MAX_READING_AGE
-        signals = (self._build_signal(value),)
-        return Measurement(value, self.threshold, self._describe(value), times[0], stale, signals=signals)
+        return Measurement(value, self.threshold, self._describe(value), times[0], stale)
 
     @property
     def _location(self) -> str:
         return f"on {self.key.path}" if self.key.path else f"in the {self.key.source} connection"
-
-    def _build_signal(self, value: float) -> Signal:
-        if self.baseline_ms is None:
-            return Signal(f"Errors {self._location}", value)
-        return Signal(f"Latency {self._location}", value, Unit.MILLISECONDS, self.baseline_ms)
 
     def _describe(self, value: float) -> str:
         where = self._location

@@ -24,7 +24,7 @@ from apps.health.page_changes import find_round_changes, get_current_changes
 from apps.health.periods import Period, PeriodKind, get_current_period, get_current_periods
 from apps.health.samples import MAX_WINDOW, CurrentErrors, readings
 from apps.health.samples.current_errors import RecentRound, summarize_rounds
-from apps.health.signals import Signal, format_percent, list_error_signals
+from apps.health.signals import format_percent
 from apps.health.warning_kinds import HealthState, WarningKind
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, EdgeFailure
 from rollback_portal.text import pluralise
@@ -59,7 +59,6 @@ class Measurement:
     has_failing_path: bool = False  # a breach, even if the other paths keep `value` within the threshold
     is_recovery_unconfirmed: bool = False  # not a warning, because a user may confirm it by resolving the incident
     source: SourceKind = SourceKind.MONITORING
-    signals: tuple[Signal, ...] = ()  # its figures, the main one first
 
     @property
     def is_within_threshold(self) -> bool:
@@ -227,11 +226,6 @@ class Health:
         texts = [measurement.summary or measurement.text for measurement in self._list_reported()]
         return ". ".join([*(warning.text for warning in self.warnings), *texts])
 
-    @property
-    def reported_failures(self) -> list[Measurement]:
-        """One failure for each metric, starting with the synthetic checks."""
-        return self._list_reported() if self.failures else []
-
     def _list_reported(self) -> list[Measurement]:
         """Return the measurements to display: one per breached metric or, if all are healthy, only the main one."""
         candidates = self.failures or self.fresh
@@ -376,7 +370,6 @@ def _measure_errors(
         bool(errors.failing_paths),
         is_recovery_unconfirmed=errors.is_recovery_unconfirmed,
         source=SourceKind.SYNTHETIC,
-        signals=list_error_signals(errors, threshold),
     )
 
 

@@ -11,8 +11,7 @@ from apps.detection.models import Alert
 from apps.health.models import HOST_SOURCE, ReleaseObservation
 from apps.health.onset import find_failure_start
 from apps.health.paths import judge_paths
-from apps.health.samples import add_baseline, exceeds_threshold, get_current_errors, get_readings, get_totals_before
-from apps.health.signals import list_error_signals
+from apps.health.samples import add_baseline, exceeds_threshold, get_readings, get_totals_before
 from apps.health.status import get_health
 from apps.incidents import lifecycle
 from apps.incidents.impact.recovery import get_recovery, record_health
@@ -324,7 +323,7 @@ def test_downtime_of_a_deployment_does_not_excuse_errors_after_a_rollback(enviro
     baseline = get_totals_before(environment, environment.live, environment.live_since)
     assert (baseline.requests, baseline.failures) == (4, 1)
     readings = add_baseline(get_readings(environment), environment, environment.live, environment.live_since)
-    assert readings.baseline_error_percent == readings.baseline_by_path[""] == 25
+    assert readings.baseline_error_percent == 25
 
 
 @pytest.mark.parametrize(("pattern", "failures"), [("....", 0), (".x.x", 2)])
@@ -342,7 +341,7 @@ def test_baseline_counts_only_errors_that_lasted_until_the_release(environment, 
     record_rounds(environment, pattern, ago=100)
     release = deploy(environment, "v2", ago=0)
     readings = add_baseline(get_readings(environment), environment, release, environment.live_since)
-    assert readings.baseline_by_path == {"": percent, "/login": percent}
+    assert readings.baseline_error_percent == percent
     assert get_totals_before(environment, release, environment.live_since).percent == percent
 
 
@@ -350,7 +349,7 @@ def test_rate_before_the_release_is_not_diluted_by_earlier_healthy_minutes(envir
     record_rounds(environment, "." * 30 + "x" * 6, ago=100, other_paths=4)
     release = deploy(environment, "v2", ago=0)
     readings = add_baseline(get_readings(environment), environment, release, environment.live_since)
-    assert (readings.baseline_error_percent, readings.baseline_by_path["/login"]) == (20, 100)
+    assert readings.baseline_error_percent == 20
 
 
 def test_baseline_is_not_shortened_by_a_long_rollout(environment):
@@ -360,19 +359,6 @@ def test_baseline_is_not_shortened_by_a_long_rollout(environment):
     environment.live_periods.exclude(ended_at=None).update(last_seen_at=seconds_ago(800))
     baseline = get_totals_before(environment, release, environment.live_since)
     assert (baseline.requests, baseline.failures) == (4, 0)
-
-
-@pytest.mark.parametrize(
-    ("pattern", "expected"),
-    [
-        ("." * 24 + "x" * 6, {"Error rate": 20, "Errors on /login": 100}),
-        ("." * 12 + "x....x" * 2 + "." * 6, {"Errors on /login (last 5 min)": 13}),
-    ],
-)
-def test_path_rate_shares_the_window_of_the_total_or_names_its_own(environment, pattern, expected):
-    record_rounds(environment, pattern, other_paths=4)
-    errors = get_current_errors([environment], count_requests=True)[environment.pk]
-    assert {signal.label: round(signal.value) for signal in list_error_signals(errors, 1)} == expected
 
 
 def test_recovery_waits_for_one_path_among_many(environment, incident):

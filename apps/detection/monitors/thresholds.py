@@ -20,7 +20,6 @@ from apps.detection.models import Watch
 from apps.detection.monitors.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.monitors.trigger import MAX_READING_GAP, TriggerState, get_trigger_key
 from apps.detection.monitors.watch_polling import list_triggers
-from apps.health.signals import Signal
 from apps.health.status import ERROR_RATE, Measurement
 from apps.playbooks.definition import Trigger, TriggerLevel
 
@@ -43,8 +42,7 @@ def _get_measurement(watch: Watch, trigger: Trigger, now: datetime) -> Measureme
     is_stale = not is_recent(reading.at, now, MAX_READING_GAP)
     # The health summary shows one measurement per metric, and other checks measure the error rate too.
     metric = ERROR_RATE if trigger.signal == "error_rate_percent" else ""
-    signals = (Signal("Error rate", reading.value),) if metric else ()  # other readings do not store their unit
-    return Measurement(reading.value, threshold, text, reading.at, is_stale, metric, signals=signals)
+    return Measurement(reading.value, threshold, text, reading.at, is_stale, metric)
 
 
 def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:

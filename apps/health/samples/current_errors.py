@@ -63,8 +63,6 @@ class CurrentErrors:
     is_starting: bool
     unclear_paths: Mapping[str, str]  # in the latest round, with the reason
     is_recovery_unconfirmed: bool = False
-    # The failing paths in the window of `total`. Their own can be longer, because each has fewer requests.
-    paths_in_total_window: Mapping[str, ErrorSample] = field(default_factory=dict)
     # The rounds in the window of each path that is not passing, even if only one of them failed.
     paths_above_threshold: Mapping[str, Sequence[ErrorSample]] = field(default_factory=dict)
 
@@ -77,20 +75,16 @@ def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) ->
     total = sum_window(ErrorSample(row.requests, row.failures, row.at, row.live_since) for row in rounds)
     if total is None:
         return None
-    failing_paths, paths_in_total_window, above_threshold = {}, {}, {}
+    failing_paths, above_threshold = {}, {}
     for path, series in _iter_failed_series([row for row in rounds if row.requests]):
         window = select_window(series)
         if not is_passing(window, threshold_percent):
             above_threshold[path] = window
         if is_failing(window, threshold_percent):
             failing_paths[path] = sum_samples(window)
-            recent = [sample for sample in series if total.measured_at - sample.measured_at <= total.span]
-            paths_in_total_window[path] = sum_samples(recent)
     unclear_paths = {path: response["detail"] for path, response in rounds[0].responses.items() if "detail" in response}
     is_unconfirmed = _is_recovery_unconfirmed(rounds, total)
-    return CurrentErrors(
-        total, failing_paths, is_starting, unclear_paths, is_unconfirmed, paths_in_total_window, above_threshold
-    )
+    return CurrentErrors(total, failing_paths, is_starting, unclear_paths, is_unconfirmed, above_threshold)
 
 
 def _is_recovery_unconfirmed(rounds: Sequence[RecentRound], total: ErrorSample) -> bool:

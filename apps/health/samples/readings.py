@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 from uuid import UUID
@@ -61,7 +61,6 @@ class Readings:
     baseline_error_percent: float | None = None
     max_latency_ms: int | None = None
     baseline_max_latency_ms: int | None = None
-    baseline_by_path: Mapping[str, float] = field(default_factory=dict)  # see `Baseline.error_percents`
     version: str = ""
     at: datetime | None = None
     stale: bool = True
@@ -268,7 +267,6 @@ def add_baseline(readings: Readings, environment: Environment, release: Deployme
         readings,
         baseline_error_percent=baseline.error_percents.get(""),
         baseline_max_latency_ms=baseline.median_latency_ms,
-        baseline_by_path=baseline.error_percents,
     )
 
 
