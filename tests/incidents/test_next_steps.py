@@ -27,6 +27,7 @@ from tests.support.conditions import record_stored_facts
 pytestmark = pytest.mark.core
 
 HELPED = {"verdict": "better", "reason": "The errors stopped.", "paths": [], "has_ended": False, "is_repaired": False}
+FAILED_CHECKS = {"status": 500, "requests": 5, "failures": 5, "is_repeated": True}
 WORSE = HELPED | {"verdict": "worse"}
 
 
@@ -48,6 +49,7 @@ def open_condition(environment, kind, ago=3000, **figures):
     release = {"deployment_id": str(environment.live_id), "version": "v2"}
     period = get_period_key(get_current_period(environment, seconds_ago(0)))
     defaults = {
+        "checks": FAILED_CHECKS,
         "verification": release,
         "rollout": release,
         "smoke_test": release | {"is_regression": True},
@@ -212,10 +214,10 @@ def test_rollback_that_helped_is_followed_by_resolving_and_then_by_the_fix(story
     Deployment.objects.filter(version="v2").update(rolled_back_by=run.reference, rolled_back_for_incident=True)
     assert read_title(story) is None
 
-    Condition.objects.update(until=seconds_ago(3300), figures={"ending": "removed"})
+    Condition.objects.update(until=seconds_ago(3300), figures=FAILED_CHECKS | {"ending": "removed"})
     assert read_title(story) is None
 
-    Condition.objects.update(figures={"ending": "recovered"})
+    Condition.objects.update(figures=FAILED_CHECKS | {"ending": "recovered"})
     report = read_report(story)
     assert (report.next_step.title, [action.run_id for action in report.done]) == ("Resolve the incident", [run.pk])
     assert "v1 went live again." not in [change.text for change in report.changed]
