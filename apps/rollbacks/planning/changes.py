@@ -108,7 +108,7 @@ def _iter_period_changes(period: LivePeriod, earlier: Sequence[LivePeriod]) -> I
     is_reconfigured = names or (previous is not None and has_other_configuration(previous, deployment))
     if deployment.already_live_at:
         yield Change(ChangeKind.CODE, deployment.already_live_at, f"{version} was already live when monitoring began.")
-    elif is_new_build:
+    elif is_new_build or (previous and previous.version != version):
         yield Change(ChangeKind.CODE, at, f"{version} went live.")
     elif not is_reconfigured:
         yield Change(ChangeKind.CODE, at, f"{version} was deployed again.")

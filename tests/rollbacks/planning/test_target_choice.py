@@ -67,6 +67,6 @@ def test_suspect_is_never_the_default_after_an_attempted_fix(has_older_release):
     assert choice.deployment == choose(incident, TargetPolicy.UNREVIEWED).deployment == older
     if not has_older_release:
         assert choice.refusal.code is RefusalCode.SUSPECTED
-        with pytest.raises(InvalidInputError, match="v2 is the suspected cause") as error:
+        with pytest.raises(InvalidInputError, match="v2 may be at fault") as error:
             choice.require_deployment()
         assert error.value.code == "no_known_good_target"
