@@ -15,7 +15,7 @@ from apps.health.conditions import describe_condition, list_conditions
 from apps.notifications.models import Notification
 from apps.notifications.outbox import sanitise_body
 from apps.notifications.time_format import format_local_time
-from apps.rollbacks.diagnosis import diagnose, find_decision
+from apps.rollbacks.diagnosis import Advice, diagnose, find_decision
 
 logger = logging.getLogger(__name__)
 
@@ -50,7 +50,8 @@ def refresh_state_text(notification: Notification) -> None:
 def _iter_lines(environment_id: UUID, since: datetime) -> Iterator[str]:
     environments = Environment.objects.select_related("organisation", "service", "live", "response")
     environment = environments.get(pk=environment_id)
-    report, decision = diagnose(environment).report, find_decision(environment)
+    diagnosis = diagnose(environment)
+    report, decision = diagnosis.report, find_decision(environment)
     ended = [] if report.observed else list_conditions([environment.pk], since)[environment.pk]
     if not (report.observed or ended or report.next_step or decision):
         return
@@ -71,4 +72,6 @@ def _iter_lines(environment_id: UUID, since: datetime) -> Iterator[str]:
     if step := report.next_step:
         if step.note not in note:
             yield step.note
+        if step.advice is Advice.ROLL_BACK and (rollback := diagnosis.choice.recommended) and rollback.risk:
+            yield rollback.risk.message
         yield f"Next step: {step.title}."

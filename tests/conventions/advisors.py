@@ -56,7 +56,6 @@ KEY_PARSING_MODULES = {
     **dict.fromkeys(
         [
             "apps/communications/approvals/approval_notifications.py",
-            "apps/communications/releases/failures.py",
             "apps/communications/runs/stopped_runs.py",
             "apps/notifications/outbox.py",
             "apps/paging/escalation.py",

@@ -102,7 +102,7 @@ def test_every_button_leads_to_the_release_that_fits_and_nothing_starts_by_itsel
     incident, next_step = fail_under_monitor(calm_scenario, watch)
 
     assert not Rollback.objects.exists()
-    assert (next_step.count(RISK), "unknown whether it works" in next_step) == (1, True)
+    assert (next_step.count(RISK), "v2.30.5 is not known to be good." in next_step) == (1, True)
     assert "Target: v2.30.5. v2.30.5 is not known to be good." in run_cli(calm_scenario.rae, "readiness")[1]
 
     browser = sign_in(calm_scenario.rae)
