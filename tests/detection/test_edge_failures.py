@@ -12,6 +12,7 @@ from apps.deployments.models import Environment
 from apps.detection.monitors.measurement import FAILED_CHECKS_SIGNAL
 from apps.detection.response.cases import TriggerCase
 from apps.detection.response.state import Evidence
+from apps.health.conditions import describe_condition
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.playbooks.definition import Trigger
@@ -36,10 +37,11 @@ def test_email_and_chat_name_the_cause_once(calm_scenario, tls_site):
     environment.refresh_from_db()
     tls_site.fail_with("certificate_expired")
     for _ in range(3):
-        probe_round = probe_environment(environment)
+        probe_environment(environment)
         respond(environment)
     deliver_messages()
-    recipients = [email.to[0] for email in mail.outbox if probe_round.detail in email.body]
+    cause = describe_condition(environment.conditions.get(kind="certificate"))
+    recipients = [email.to[0] for email in mail.outbox if cause in email.body]
     assert len(recipients) == len(set(recipients)) > 0
     assert Notification.objects.filter(deduplication_key__startswith="unreachable:", person=None).count() == 1
 

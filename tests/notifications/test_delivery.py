@@ -182,7 +182,7 @@ def test_approval_notice_has_title_approvers_deadline_and_link(incident, ian, pr
     notification = Notification.objects.get(approval_request__isnull=False, person=None)
     headline, incident_line, approvers_line, *_ = notification.text.split("\n")
     assert re.fullmatch(r"Approval needed by .+: Roll back portal to v2\.30\.4", headline)
-    assert (incident_line, approvers_line) == ("P1: Share links fail for agencies", "Approvers: Founder")
+    assert (incident_line, approvers_line) == ("P1 incident: Share links fail for agencies", "Approvers: Founder")
     assert notification.text.endswith("https://portal.example/rollbacks/1/")
     assert deliver_messages() == 3, "the thread root, the request in the thread, and an email to the founder"
     assert len(list_posts(provider_simulators, "Founder must approve")) == 1

@@ -282,7 +282,7 @@ def check_audience(world: World, views: Views) -> None:
 def _remove_titles(text: str, views: Views) -> str:
     """An incident keeps the title of its first failure."""
     for incident in views.incidents:
-        text = text.replace(f"{incident['severity']}: {incident['title']}", "")
+        text = text.replace(f"{incident['severity']} incident: {incident['title']}", "")
     return text
 
 

@@ -75,7 +75,7 @@ class ApprovalMessage:
         lines = [self.non_approver_headline if is_for_non_approver else self.headline]
         if incident := self.requests[0].incident:
             title_visibility = FULL_VISIBILITY if is_in_thread else visibility
-            lines.append(f"{incident.severity}: {get_label(incident, title_visibility).title}")
+            lines.append(f"{incident.severity} incident: {get_label(incident, title_visibility).title}")
         if self.origin_text:
             lines.append(self.origin_text)
         if reason_limit:

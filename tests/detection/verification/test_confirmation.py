@@ -12,6 +12,7 @@ import pytest
 from apps.communications.email_retries import is_outdated
 from apps.core.clock import frozen_at
 from apps.health import confirmation, cpu_load
+from apps.health.conditions.rounds import store_round
 from apps.health.confirmation import Confirmation, confirm_errors, confirm_symptoms
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.health.probes import http, probe_paths
@@ -53,7 +54,7 @@ def probe(team):
 
 def run_with_checks(team, release, seconds):
     for _ in range(0, seconds, 15):
-        probe(team).save()
+        store_round(probe(team))
         team.run(release, 15)
     return release.verification_state
 
@@ -144,7 +145,7 @@ def test_lasting_silence_is_announced_once(team, network):
     network.drops = lambda address: True
     counts = []
     for _ in range(5):
-        probe(team).save()
+        store_round(probe(team))
         queue_messages(team.environment, team.now)
         counts.append(Notification.objects.count())
         team.now += timedelta(minutes=1)
@@ -154,7 +155,7 @@ def test_lasting_silence_is_announced_once(team, network):
     assert not is_outdated(email)
     network.drops = lambda address: False
     team.now += timedelta(minutes=5)
-    probe(team).save()
+    store_round(probe(team))
     queue_messages(team.environment, team.now)
     assert is_outdated(email)
     assert list_message_kinds() == ["unreachable", "failure-ended"]
@@ -182,7 +183,7 @@ def test_crash_loop_is_confirmed_while_it_is_up(team, statuses, expected):
     since = team.now
     for status in statuses:
         team.site.status = status
-        probe(team).save()
+        store_round(probe(team))
         team.now += timedelta(seconds=10)
     assert confirm(team, since).name == expected
 
