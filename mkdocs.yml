@@ -235,3 +235,4 @@ nav:
           - architecture/decisions/0008-coordination-above-runs.md
           - architecture/decisions/0009-outbound-runners.md
           - architecture/decisions/0010-authorise-from-a-baseline.md
+          - architecture/decisions/0011-conditions.md
