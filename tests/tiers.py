@@ -85,6 +85,7 @@ EXTENDED_GROUPS = (
     # Upgrades. The oldest snapshot passes through every migration.
     ExtendedGroup("tests/released/test_data.py", (OLDEST_SNAPSHOT, NEWEST_SNAPSHOT)),
     ExtendedGroup("tests/instance/test_released_backups.py", (NEWEST_SNAPSHOT,)),
+    ExtendedGroup("tests/portal/test_schema_baseline.py::test_baseline_matches_the_migrations"),
     # Real third-party programs.
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py", *HELM_SMOKE_TESTS)),
     ExtendedGroup("tests/adapters/node"),
