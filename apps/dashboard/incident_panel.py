@@ -17,7 +17,7 @@ from apps.incidents.models import Incident
 from apps.rollbacks.advice import STATE_PANEL_ID, Remedy, StatePanel, build_state_panel
 from apps.rollbacks.diagnosis import Diagnosis, Rule, StateReport, describe_action
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.progress.container_logs import offers_logs
+from apps.rollbacks.progress import offers_logs
 from apps.web.decision_panel import Action, DecisionPanel, Header, Link
 
 

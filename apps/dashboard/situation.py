@@ -36,7 +36,7 @@ from apps.rollbacks.advice import Remedy, StatePanel, get_urgency, list_remedies
 from apps.rollbacks.diagnosis import Diagnosis, StateReport, diagnose, load_reports
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import add_run_changes, get_planned_effects, has_later_release
-from apps.rollbacks.planning.recent_changes import Change
+from apps.rollbacks.planning import Change
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import get_updates

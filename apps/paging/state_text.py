@@ -60,7 +60,8 @@ def _iter_lines(environment_id: UUID, since: datetime) -> Iterator[str]:
         period = f"{format_time(condition.since)} to {format_time(condition.until or condition.last_seen_at)}"
         yield f"{period}: {describe_condition(condition, is_current=False)}"
     observations = [*report.observed, *report.changed]
-    if report.next_step and report.next_step.evidence.text not in [row.text for row in (*observations, *report.done)]:
+    stated = [row.text for row in observations] + [action.text for action in report.done]
+    if report.next_step and report.next_step.evidence.text not in stated:
         observations.append(report.next_step.evidence)
     for observation in observations:
         yield f"{'Since ' if observation.is_ongoing else ''}{format_time(observation.at)}: {observation.text}"

@@ -10,8 +10,14 @@ from ninja import Schema
 from pydantic import Field
 
 from apps.deployments.models import Environment
-from apps.rollbacks.diagnosis import ProblemKind, describe_reason, find_decision, find_response, get_overdue_time
-from apps.rollbacks.diagnosis.statements import StateReport
+from apps.rollbacks.diagnosis import (
+    ProblemKind,
+    StateReport,
+    describe_reason,
+    find_decision,
+    find_response,
+    get_overdue_time,
+)
 
 TITLES: dict[str, str] = {
     ProblemKind.WORSE_OUTCOME: "A rollback made things worse in {environment}",

@@ -131,7 +131,7 @@ def test_incident_page_with_a_pending_approval_has_bounded_queries(scenario, dja
 def test_failure_costs_the_same_queries_in_ten_environments_as_in_one(add_regions):
     def count_queries(part):
         counts = []
-        for service in (one, ten):
+        for service in (small, large):
             url = f"/services/{service.slug}/{part}"
             assert browser.get(url).status_code == 200  # fills the caches
             with CaptureQueriesContext(connection) as queries:
@@ -139,10 +139,10 @@ def test_failure_costs_the_same_queries_in_ten_environments_as_in_one(add_region
             counts.append(len(queries))
         return counts
 
-    one = ServiceFactory(slug="one")
-    ten = ServiceFactory(slug="ten", organisation=one.organisation)
-    environments = add_regions(one, ["eu"]) + add_regions(ten, [f"eu-{number}" for number in range(10)])
-    browser = sign_in(PersonFactory(organisation=one.organisation, roles=["incident-commander"]))
+    small = ServiceFactory(slug="one")
+    large = ServiceFactory(slug="ten", organisation=small.organisation)
+    environments = add_regions(small, ["eu"]) + add_regions(large, [f"eu-{number}" for number in range(10)])
+    browser = sign_in(PersonFactory(organisation=small.organisation, roles=["incident-commander"]))
     healthy_with_one, healthy_with_ten = count_queries("")  # each environment's history has queries of its own
     for environment in environments:
         record_probe_round(environment, failures=10)

@@ -203,9 +203,9 @@ def test_retention_keeps_open_conditions_and_those_of_open_incidents(environment
     record_rounds(environment, "xx" + "." * 7, ago=1200)
     record_rounds(environment, "xx" + "." * 7, ago=600)
     record_rounds(environment, "xx")
-    _, *kept = environment.conditions.order_by("since")
+    _, *retained = environment.conditions.order_by("since")
     IncidentFactory(environment=environment, started_at=seconds_ago(900))
 
     RETENTION_RULES["conditions"].delete_batch(timezone.now())
 
-    assert list(environment.conditions.order_by("since")) == kept
+    assert list(environment.conditions.order_by("since")) == retained

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 from datetime import datetime, timedelta
+from typing import Any
 
 from django.db.models import Count, F, Max, Min, Q, QuerySet
 
@@ -20,8 +21,9 @@ MAX_SILENCE = timedelta(days=1)  # after its incident is resolved; the message t
 def record_alerts(connection: Connection, at: datetime) -> None:
     """Store the connection's firing alerts as conditions. The caller holds `alert_storage.lock_alerts`."""
     subject = str(connection.pk)
-    rows = _filter_firing(at).filter(connection=connection, environment__isnull=False).values_list("environment")
-    rows = rows.annotate(Min("title"), Count("pk"), Min("received_at"), Max("last_received_at"))
+    alerts = _filter_firing(at).filter(connection=connection, environment__isnull=False)
+    totals = (Min("title"), Count("pk"), Min("received_at"), Max("last_received_at"))
+    rows: Iterable[Any] = alerts.values_list("environment").annotate(*totals)
     sightings = {
         environment_id: [Sighting(subject, since, asdict(AlertFigures(title, count)), seen_at)]
         for environment_id, title, count, since, seen_at in rows
@@ -40,9 +42,9 @@ def iter_abandoned_alerts(conditions: Sequence[Condition], now: datetime) -> Ite
     open_conditions = [condition for condition in conditions if condition.is_open]
     alerts = _filter_firing(now).filter(environment__in={condition.environment_id for condition in open_conditions})
     sources = alerts.values_list("environment", "connection")
-    standing = {(environment_id, str(connection_id)) for environment_id, connection_id in sources.distinct()}
+    firing = {(environment_id, str(connection_id)) for environment_id, connection_id in sources.distinct()}
     for condition in open_conditions:
-        if (condition.environment_id, condition.subject) not in standing:
+        if (condition.environment_id, condition.subject) not in firing:
             yield Lapse(condition, condition.last_seen_at)
 
 

@@ -11,17 +11,23 @@ from apps.deployments.scheduling import find_maintenance
 from apps.detection.alarms.correlation import CORRELATION_WINDOW, exceeds_severity_gap
 from apps.detection.response.reporting import Ending
 from apps.detection.response.state import EnvironmentState, Impact, Problem
-from apps.health.conditions import CheckFigures, EdgeFigures, describe_condition, list_conditions
-from apps.health.conditions.rounds import MAX_CERTIFICATE_GAP, MAX_LOOKBACK
+from apps.health.conditions import (
+    MAX_CERTIFICATE_GAP,
+    MAX_LOOKBACK,
+    CheckFigures,
+    EdgeFigures,
+    describe_condition,
+    list_conditions,
+)
 from apps.health.models import Condition, ConditionKind, Failure, ProbeRound
 from apps.health.outages import is_sustained, is_total_outage, list_streak_times, was_passing
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.round_queries import find_latest_round
 from apps.health.samples import (
     MIN_RECOVERY_TIME,
+    find_streak_start,
     is_stale,
 )
-from apps.health.samples.error_rate import find_streak_start
 from apps.health.status import MAX_NAMED_PATHS, Health
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification

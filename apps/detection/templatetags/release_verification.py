@@ -11,8 +11,7 @@ from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.models import VerificationSample
 from apps.incidents.impact import MeasuredRecovery
 from apps.releases.verification import Chart, can_verify, list_blind_spots, load_charts, load_connection_errors
-from apps.releases.views import HistoryRow
-from apps.releases.views.service_page import HistoryPage
+from apps.releases.views import HistoryPage, HistoryRow
 
 register = template.Library()
 

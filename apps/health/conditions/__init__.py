@@ -6,7 +6,13 @@ A kind's writer calls `record_conditions` in the transaction that stores the fac
 from apps.health.conditions.figures import SIGNED_OUT, CheckFigures, EdgeFigures, ProcessFigures
 from apps.health.conditions.freshness import is_current
 from apps.health.conditions.processes import record_processes
-from apps.health.conditions.rounds import ROUND_KINDS, list_routine_rounds, store_rounds
+from apps.health.conditions.rounds import (
+    MAX_CERTIFICATE_GAP,
+    MAX_LOOKBACK,
+    ROUND_KINDS,
+    list_routine_rounds,
+    store_rounds,
+)
 from apps.health.conditions.signals import (
     STORE_PREFIX,
     AlertFigures,

@@ -5,8 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from apps.core.clock import is_recent
-from apps.deployments.models import Environment
-from apps.deployments.models.host_state import MAX_HOST_REPORT_AGE
+from apps.deployments.models import MAX_HOST_REPORT_AGE, Environment
 from apps.health.conditions.figures import ProcessFigures
 from apps.health.conditions.rounds import ROUND_KINDS
 from apps.health.models import Condition, ConditionKind

@@ -2,11 +2,13 @@
 
 from apps.health.samples.current_errors import CurrentErrors, RecentRound
 from apps.health.samples.error_rate import (
+    MAX_FAILURE_GAP,
     MAX_WINDOW,
     MIN_RECOVERY_ROUNDS,
     MIN_RECOVERY_TIME,
     MIN_WINDOW,
     ErrorSample,
+    find_streak_start,
     sum_window,
 )
 from apps.health.samples.readings import (

@@ -92,11 +92,11 @@ def list_responses(environment: Environment, failure: PresentFailure) -> list[Re
     runs = runs.annotate(
         has_helped=match_helped(),
         is_ineffective=match_ineffective(),
-        has_target_recovered=match_target_recovered(),
+        is_target_recovered=match_target_recovered(),
         is_rollback=build_purpose_filter(RunPurpose.ROLL_BACK),
     ).order_by("approved_at")
     rows = runs.values_list(
-        "approved_at", "target", "previous", "has_helped", "is_ineffective", "has_target_recovered", "is_rollback"
+        "approved_at", "target", "previous", "has_helped", "is_ineffective", "is_target_recovered", "is_rollback"
     )
     return [Response._make(row) for row in rows]
 

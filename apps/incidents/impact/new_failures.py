@@ -26,7 +26,7 @@ from apps.deployments.models import (
 from apps.health.models import Condition, ConditionKind, Failure, ReleaseObservation
 from apps.health.onset import may_be_unreported_deployment
 from apps.health.outages import was_passing
-from apps.health.samples.error_rate import MAX_FAILURE_GAP
+from apps.health.samples import MAX_FAILURE_GAP
 from apps.health.status import Health
 from apps.health.warning_kinds import WarningKind
 from apps.incidents import events

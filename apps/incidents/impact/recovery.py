@@ -157,6 +157,7 @@ class _Evidence:
     def record(self) -> None:
         row, recovered_at = self.row, self.row.recovery_time
         incident, environment, name = row.incident, row.environment, str(row.environment)
+        onset: datetime | None
         if started_at := self._find_new_failure():
             new_failures.record(row, started_at)
             # Only what shows this failure can show its end. A failed verification may exceed no threshold.

@@ -22,12 +22,13 @@ from apps.health.page_changes import drop_other_pages, load_known_variants
 from apps.health.periods import get_serving_interval
 from apps.health.round_queries import list_measured_rounds
 from apps.health.samples import (
+    MAX_FAILURE_GAP,
     count_errors,
     find_last_change,
+    find_streak_start,
     group_by_series,
     to_samples,
 )
-from apps.health.samples.error_rate import MAX_FAILURE_GAP, find_streak_start
 from apps.health.statistics import compute_known_median
 from apps.releases.dependencies import list_failures
 from apps.releases.identity.resolving import is_reported_version

@@ -1,1 +1,1 @@
-from apps.releases.views.service_page import EnvironmentPanel, HistoryRow
+from apps.releases.views.service_page import EnvironmentPanel, HistoryPage, HistoryRow

@@ -14,8 +14,7 @@ from apps.core.exceptions import PermissionResult
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ConditionKind
 from apps.playbooks.definition import Operation
-from apps.releases.tracking import compare_deployments
-from apps.releases.tracking.live_status import get_live_status
+from apps.releases.tracking import compare_deployments, get_live_status
 from apps.rollbacks.advice.facets import (
     CHANGED_BY_PLAYBOOK,
     EARLIER_VALUES,

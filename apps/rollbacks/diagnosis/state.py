@@ -108,7 +108,7 @@ def load_states(environments: Sequence[Environment], incident: Incident | None =
             upstream_failures=[row for row in failures if row.ended_at is None],
             external_ended_at=max(filter(None, ends), default=None),
             open_runs=[run for run in own_runs if run.state in ACTIVE_STATES or run.pk in open_ids],
-            approved_runs=sorted(approved_runs, key=lambda run: adjust_time(run.approved_at), reverse=True),
+            approved_runs=sorted(approved_runs, key=lambda run: adjust_time(run.approved_at or now), reverse=True),
             recovered_run_ids={run.pk for run in approved_runs if run.has_ended_condition},
             incidents=incidents[environment.pk],
             marked_bad_at=marks.get(environment.pk),
@@ -167,7 +167,7 @@ def _group_incidents(environment_ids: list[UUID], drill: Incident | None) -> dic
 
 def _load_bad_marks(environments: Sequence[Environment]) -> dict[UUID, datetime]:
     """Return when each live release was marked as known bad, by environment ID. A registration's mark has no event."""
-    marked_ids = [row.live_id for row in environments if row.live and row.live.good is False]
+    marked_ids = [row.live.pk for row in environments if row.live and row.live.good is False]
     events = Event.objects.filter(
         organisation=OuterRef("organisation"),
         subject_kind=get_subject_kind(Deployment),

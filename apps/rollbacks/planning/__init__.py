@@ -15,6 +15,7 @@ from apps.rollbacks.planning.backup_choices import BackupListing
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.cautions import Caution, check_edge_outage, find_edge_cause
+from apps.rollbacks.planning.changes import Change
 from apps.rollbacks.planning.effect_types import Effect, EffectOutcome, Effects
 from apps.rollbacks.planning.effects import format_moment, needs_target, selects_target, switches_release
 from apps.rollbacks.planning.errors import StepRejectedError

@@ -17,7 +17,7 @@ from apps.core.array_lookups import match_ids
 from apps.databases.observed_changes import ObservedChange, group_observed_changes
 from apps.deployments.models import Deployment, Environment, LivePeriod
 from apps.releases.identity import has_same_build
-from apps.releases.tracking.variable_snapshots import has_other_configuration
+from apps.releases.tracking import has_other_configuration
 from apps.rollbacks.models import StoredChange
 from apps.rollbacks.planning.schema_changes import format_names
 
@@ -81,7 +81,7 @@ def _group_periods(environment_ids: list[UUID], until: datetime | None) -> dict[
         periods = periods.filter(started_at__lte=until)
     position = Window(RowNumber(), partition_by="environment", order_by=F("started_at").desc())
     latest = periods.annotate(position=position).filter(position__lte=MAX_PERIODS)
-    by_environment = defaultdict(list)
+    by_environment: dict[UUID, list[LivePeriod]] = defaultdict(list)
     for period in latest.select_related("deployment").defer("assets").order_by("started_at"):
         by_environment[period.environment_id].append(period)
     return by_environment

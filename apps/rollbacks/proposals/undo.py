@@ -77,6 +77,7 @@ def withdraw_obsolete_undos() -> int:
 
 
 def _withdraw(undo: Rollback) -> bool:
+    assert undo.undoes_id is not None
     run = Rollback.objects.get(pk=undo.undoes_id)
     if run.is_still_worse:
         return False

@@ -158,7 +158,7 @@ def build_unplanned_facets(member: Member, schema_verdict: SchemaVerdict) -> Fac
 def merge_facets(members: Sequence[Member]) -> Facets:
     """Return the facets of a coordinated rollback. One that differs keeps the tone of a warning."""
 
-    def merge(candidates: list[Facet | None]) -> Facet | None:
+    def merge(candidates: Sequence[Facet | None]) -> Facet | None:
         values = [facet for facet in candidates if facet]
         if len(set(values)) <= 1:
             return next(iter(values), None)
