@@ -12,7 +12,6 @@ import pytest
 from apps.communications.email_retries import is_outdated
 from apps.core.clock import frozen_at
 from apps.health import confirmation, cpu_load
-from apps.health.conditions.rounds import store_round
 from apps.health.confirmation import Confirmation, confirm_errors, confirm_symptoms
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.health.probes import http, probe_paths
@@ -27,6 +26,7 @@ from tests.checks.support.network import SimulatedNetwork, fail_connections
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.messages import list_message_kinds, queue_messages
 from tests.detection.support.public_url import record_probe_hour
+from tests.health.support.rounds import save_rounds
 
 SITE, CONTROL = "192.0.2.1", "192.0.2.2"
 
@@ -54,7 +54,7 @@ def probe(team):
 
 def run_with_checks(team, release, seconds):
     for _ in range(0, seconds, 15):
-        store_round(probe(team))
+        save_rounds([probe(team)])
         team.run(release, 15)
     return release.verification_state
 
@@ -145,7 +145,7 @@ def test_lasting_silence_is_announced_once(team, network):
     network.drops = lambda address: True
     counts = []
     for _ in range(5):
-        store_round(probe(team))
+        save_rounds([probe(team)])
         queue_messages(team.environment, team.now)
         counts.append(Notification.objects.count())
         team.now += timedelta(minutes=1)
@@ -155,7 +155,7 @@ def test_lasting_silence_is_announced_once(team, network):
     assert not is_outdated(email)
     network.drops = lambda address: False
     team.now += timedelta(minutes=5)
-    store_round(probe(team))
+    save_rounds([probe(team)])
     queue_messages(team.environment, team.now)
     assert is_outdated(email)
     assert list_message_kinds() == ["unreachable", "failure-ended"]
@@ -183,7 +183,7 @@ def test_crash_loop_is_confirmed_while_it_is_up(team, statuses, expected):
     since = team.now
     for status in statuses:
         team.site.status = status
-        store_round(probe(team))
+        save_rounds([probe(team)])
         team.now += timedelta(seconds=10)
     assert confirm(team, since).name == expected
 
