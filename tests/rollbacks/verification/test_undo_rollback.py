@@ -464,7 +464,7 @@ def test_resolved_incident_keeps_its_next_step_and_archiving_claims_no_recovery(
     incident = Incident.objects.get(pk=run.incident_id)
     browser = sign_in(scenario.rae)
     response = browser.get(incident.get_absolute_url())
-    assert 'data-state-panel="failing"' in response.text
+    assert "Open post-mortem" in response.text
     assert "Reopen it to undo" in response.text
 
     Environment.objects.update(archived_at=timezone.now())
