@@ -21,9 +21,11 @@ class DailyTotal(NamedTuple):
     failures: int
 
 
-def find_latest_round(environment: Environment, until: datetime | None = None) -> ProbeRound | None:
-    rounds = environment.probe_rounds.order_by("at")
-    return (rounds.filter(at__lte=until) if until else rounds).last()
+def find_latest_round(
+    environment: Environment, since: datetime | None = None, until: datetime | None = None
+) -> ProbeRound | None:
+    rounds = environment.probe_rounds.filter(Q(at__gte=since) if since else Q(), Q(at__lte=until) if until else Q())
+    return rounds.order_by("at").last()
 
 
 def list_measured_rounds(environment: Environment, since: datetime, until: datetime | None = None) -> list[ProbeRound]:
@@ -39,6 +41,15 @@ def was_checked(environment: Environment, since: datetime | None = None) -> bool
 def has_passed_since(environment: Environment, since: datetime) -> bool:
     """Return whether any round measured something and had no failure."""
     return filter_measured(since).filter(environment=environment, failures=0).exists()
+
+
+def has_failed_since(environment: Environment, since: datetime) -> bool:
+    return environment.probe_rounds.filter(at__gt=since, failures__gt=0).exists()
+
+
+def was_reached_since(environment: Environment, since: datetime) -> bool:
+    """Return whether any round got past the edge, whatever it found there."""
+    return environment.probe_rounds.filter(at__gt=since, requests__gt=0, edge_failure="").exists()
 
 
 def has_only_passed_since(environment: Environment, since: datetime) -> bool:

@@ -23,6 +23,7 @@ from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.detection.models import Alert, IncidentDetection
+from apps.health.round_queries import has_only_passed_since
 from apps.incidents.events import COMMAND_TAKEN, SEVERITY_CHANGED
 from apps.incidents.lifecycle import is_urgent
 from apps.incidents.models import URGENT_SEVERITIES, Incident
@@ -248,8 +249,7 @@ def _fetch_if_due(page_id: UUID) -> QuerySet[Page]:
 
 def _has_passing_checks(environment: Environment) -> bool:
     window = max(MIN_PASSING_TIME, timedelta(seconds=2 * environment.monitoring.interval_seconds))
-    rounds = environment.probe_rounds.filter(at__gt=database_now() - window)
-    return rounds.exists() and not rounds.exclude(requests__gt=0, failures=0, edge_failure="").exists()
+    return has_only_passed_since(environment, database_now() - window)
 
 
 def _acknowledge_for_commander(page: Page) -> bool:

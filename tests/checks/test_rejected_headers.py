@@ -26,6 +26,7 @@ from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.response import respond
+from tests.health.support.rounds import save_rounds
 
 pytestmark = pytest.mark.core
 
@@ -50,7 +51,7 @@ def replay(site, history):
                 respond(environment)
             else:
                 site.responses = RESPONSES[step]
-                build_round(environment, probe_paths(environment, None), at, "").save()
+                save_rounds([build_round(environment, probe_paths(environment, None), at, "")])
         environment = Environment.objects.get(pk=environment.pk)
     return environment
 
@@ -121,5 +122,6 @@ def test_readers_of_rounds_judge_the_other_path(db, site, last_rounds, home_stat
     assert {sample.path: sample.status for sample in to_response_samples(rounds[-1:])}["/orders"] == 401
     assert find_round_changes(environment, rounds) == {}
     assert {path: row.state for path, row in judge_paths(environment, since, until).items()} == {"/": home_state}
+    assert environment.conditions.filter(kind="checks", subject="/").exists() is (home_state is PathState.FAILING)
     track_pages(rounds[-1:])
     assert get_recovery_health(environment, until) == get_health(environment, until)

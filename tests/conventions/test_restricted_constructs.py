@@ -66,6 +66,28 @@ UNPACKED_RECORD_MODULES = {
     "rollback_portal/simulators/server/faults.py": "a rule with other keys is refused",
     "rollback_portal/simulators/shared/organisations.py": "seed data in the source",
 }
+# Other modules read conditions, or call a function in `apps/health`.
+ROUND_QUERY_MODULES = {
+    "apps/checks/probe.py": "stores the rounds",
+    "apps/checks/probe_interval.py": "measures whether they are stored on schedule",
+    "apps/demo/history/probes.py": "seeds them",
+    "apps/portal/database/clock_jumps.py": "sets aside those in the future",
+    "apps/portal/database/retention.py": "deletes them",
+}
+
+
+def find_round_queries(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every use of the table of probe rounds: through its model, a relation, `filter_measured()` or SQL."""
+    for node in list_nodes(tree):
+        match node:
+            case ast.Attribute(attr="probe_rounds" | "filter_measured") | ast.Name(id="filter_measured"):
+                yield node
+            case ast.Attribute(value=ast.Name(id="ProbeRound")):
+                yield node
+            case ast.keyword(arg=str(text)) | ast.Constant(value=str(text)) if re.search(
+                "^probe_rounds|checks_proberound", text
+            ):
+                yield node
 
 
 def find_state_assignments(tree: ast.Module) -> Iterator[ast.AST]:
@@ -263,6 +285,12 @@ def test_restricted_construct_is_used_only_in_allowed_modules(
     violations = [location for name, locations in usages.items() if name not in allowed for location in locations]
     assert violations == []
     assert set(allowed) == set(usages), "Remove the unused entry from the allowlist."
+
+
+def test_probe_rounds_are_queried_only_in_health() -> None:
+    """A second reader of the rounds would be a second answer to whether an environment is failing."""
+    modules = {name for name, tree in parse_modules().items() if any(find_round_queries(tree))}
+    assert {name for name in modules if not name.startswith("apps/health/")} == set(ROUND_QUERY_MODULES)
 
 
 def test_templates_do_not_derive_advice_from_codes() -> None:

@@ -371,3 +371,11 @@ def test_recovery_waits_for_one_path_among_many(environment, incident):
     assert observe_recovery(incident) is None
     record_rounds(environment, "......", other_paths=19)
     assert observe_recovery(incident)
+
+
+@pytest.mark.parametrize(("threshold", "is_failure"), [(1, True), (10, False)])
+def test_failure_within_the_threshold_does_not_delay_a_recovery(environment, threshold, is_failure):
+    environment.error_threshold_percent = threshold
+    environment.save(update_fields=["error_threshold_percent"])
+    record_rounds(environment, "." * 20 + "x.")
+    assert environment.conditions.filter(kind="checks", until=None).exists() is is_failure

@@ -23,7 +23,8 @@ from apps.detection.events import CHECKS_SIGNED_OUT, FAILURE_ENDED, FAILURE_REPO
 from apps.detection.failed_releases.rollback_offers import may_roll_back
 from apps.detection.models import Watch
 from apps.detection.response import Ending, FailureEnd, FailureReport, Need
-from apps.health.models import Failure, ProbeRound
+from apps.health.conditions import list_open_conditions
+from apps.health.models import ConditionKind, Failure
 from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
 from apps.notifications.kinds import NotificationKind
@@ -330,8 +331,9 @@ def _get_messages(
 
 def is_still_signed_out(key_parts: list[str]) -> bool:
     """Return whether the environment in a message's deduplication key still has a path that is not signed in."""
-    latest = ProbeRound.objects.filter(environment=UUID(key_parts[0])).order_by("at").last()
-    return bool(latest and latest.signed_out_paths)
+    environment_id = UUID(key_parts[0])
+    conditions = list_open_conditions([environment_id])[environment_id]
+    return any(row.kind == ConditionKind.CONNECTION and row.subject for row in conditions)
 
 
 def _find_release(report: FailureReport) -> Deployment | None:

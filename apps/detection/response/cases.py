@@ -23,6 +23,7 @@ from apps.health.definition import list_paths
 from apps.health.edge_outages import check_edge
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
 from apps.health.onset import find_failure_start
+from apps.health.round_queries import find_latest_round
 from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
@@ -63,7 +64,7 @@ class Case(ABC):
         confirmation = self._measure_again()
         if confirmation is not Confirmation.UNKNOWN:
             return Evidence(confirmation)
-        latest = self.watch.environment.probe_rounds.filter(at__gte=self.problem.since).order_by("at").last()
+        latest = find_latest_round(self.watch.environment, self.problem.since)
         return Evidence(confirmation, doubt=latest.detail if latest and latest.edge_failure else "")
 
     def raise_alarm(self) -> Incident:

@@ -35,6 +35,7 @@ from apps.detection.response.state import Breach, EnvironmentState, Impact, Prob
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
 from apps.health.regressions import have_symptoms_ended
+from apps.health.round_queries import has_passed_since
 from apps.health.samples import find_last_change
 from apps.health.window import Interval
 from apps.incidents.models import Incident, Severity
@@ -129,10 +130,8 @@ def find_unproven_change(environment: Environment, since: datetime, now: datetim
     """
     since = max(since, environment.live_since or since)
     changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE], now)
-    if changed_at and changed_at > since and environment.public_url:
-        passing_rounds = environment.probe_rounds.filter(at__gt=changed_at, requests__gt=0, failures=0)
-        if not passing_rounds.exists():
-            return Interval(changed_at, now)
+    if changed_at and changed_at > since and environment.public_url and not has_passed_since(environment, changed_at):
+        return Interval(changed_at, now)
     changed_at = find_last_change(environment, METRIC_ROLES, now)
     return Interval(changed_at, changed_at + METRIC_SETTLING_TIME) if changed_at and changed_at > since else None
 

@@ -21,6 +21,7 @@ from apps.health.onset import may_be_unreported_deployment
 from apps.health.path_types import PathState
 from apps.health.periods import MAX_ROLLOUT_DURATION, MAX_START_UP_DURATION, get_serving_interval, get_serving_start
 from apps.health.regressions import compare_regressions, have_symptoms_ended
+from apps.health.round_queries import find_latest_round
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import MIN_WINDOW, find_last_change
 from apps.health.statistics import Trend
@@ -215,8 +216,8 @@ class Assessment:
         verdict = outcome.verdict
         environment = self.run.environment
         if verdict is OutcomeVerdict.UNKNOWN:
-            rounds = environment.probe_rounds.filter(at__range=(self._interval.start, self._interval.end))
-            cause = rounds.order_by("at").values_list("edge_failure", flat=True).last()
+            latest = find_latest_round(environment, self._interval.start, self._interval.end)
+            cause = latest.edge_failure if latest else ""
             return f"{outcome.reason} {EdgeFailure(cause).describe()}." if cause else ""
         # Whoever chooses what is measured can make any release look broken, and so unblock the replaced one.
         since = self._evidence_start if verdict is OutcomeVerdict.SAME else self._started_at

@@ -18,8 +18,9 @@ from apps.core.task_isolation import process_each
 from apps.deployments.models import BACKWARD_PURPOSES, Deployment, LivePeriod, RunPurpose, build_purpose_filter
 from apps.deployments.services import lock_environment
 from apps.health.periods import MAX_ROLLOUT_DURATION
+from apps.health.round_queries import list_measured_rounds
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
-from apps.health.samples import MAX_WINDOW, filter_measured
+from apps.health.samples import MAX_WINDOW
 from apps.releases.targets import filter_only_skipped
 from apps.releases.tracking import (
     filter_marked_by_run,
@@ -88,7 +89,7 @@ def expect_outcome(run: Rollback) -> bool:
     """Return whether the run's first outcome is due within minutes. If so, ensure that its event will be recorded."""
     if run.approved_at is None or not run.purpose.is_backward or get_window(run.environment) > MAX_WINDOW:
         return False
-    if not filter_measured(run.approved_at - MAX_WINDOW, run.approved_at).filter(environment=run.environment).exists():
+    if not list_measured_rounds(run.environment, run.approved_at - MAX_WINDOW, run.approved_at):
         return False
     return bool(get_unassessed_runs().filter(pk=run.pk, stored_outcome__isnull=True).update(is_being_assessed=True))
 

@@ -12,8 +12,9 @@ from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import MIN_FAILED_ROUNDS, judge_path, judge_paths
 from apps.health.periods import PeriodKind, list_periods
+from apps.health.round_queries import list_measured_rounds
 from apps.health.run_outcome import OutcomeVerdict, PathOutcome, PathReading, RunOutcome
-from apps.health.samples import MAX_WINDOW, count_latest_errors, filter_measured, to_samples
+from apps.health.samples import MAX_WINDOW, count_latest_errors, to_samples
 from apps.health.statistics import ErrorCounts, Trend
 from apps.health.window import Interval
 from apps.rollbacks.models import Rollback
@@ -93,7 +94,7 @@ def _read_paths(environment: Environment, interval: Interval) -> Readings:
 
 def _load_samples(environment: Environment, interval: Interval) -> list[VerificationSample]:
     """Return the synthetic checks and verification's requests in time order. The checks alone give a rough rate."""
-    rounds = filter_measured(interval.start, interval.end).filter(environment=environment)
+    rounds = list_measured_rounds(environment, interval.start, interval.end)
     observed = VerificationSample.objects.filter(
         observation__live_period__environment=environment,
         source=PUBLIC_URL_SOURCE,

@@ -13,6 +13,7 @@ from apps.databases.observed_changes import list_observed_changes
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState, list_crashing_processes
 from apps.health.edge_outages import find_edge_outage
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ProbeRound, ReleaseObservation
+from apps.health.round_queries import has_failed_since, was_reached_since
 from apps.health.samples import MAX_WINDOW
 from apps.incidents.causes import MAX_DETECTION_DELAY, MAX_SUSPECT_AGE, PresentFailure, Suspect, rank_suspects
 from apps.releases.dependencies import DependencyFailure
@@ -154,7 +155,7 @@ def _check_dependencies(
         return None
     # The live release had failed before the dependency did, and still fails without it.
     earlier = verdicts.filter(live_period__ended_at=None, finished_at__lt=min(row.started_at for row in failures))
-    if earlier.exists() and environment.probe_rounds.filter(at__gt=ended_at, failures__gt=0).exists():
+    if earlier.exists() and has_failed_since(environment, ended_at):
         return None
     return Caution(Concern.DEPENDENCY, description)
 
@@ -179,7 +180,7 @@ def find_edge_cause(
 def check_edge_outage(outage: ProbeRound | None) -> Caution | None:
     if outage is None:
         return None
-    has_ended = outage.environment.probe_rounds.filter(at__gt=outage.at, requests__gt=0, edge_failure="").exists()
+    has_ended = was_reached_since(outage.environment, outage.at)
     return Caution(Concern.TLS_OR_DNS, "A TLS or DNS failure ended recently." if has_ended else outage.detail)
 
 

@@ -26,6 +26,7 @@ from rollback_portal.runner.protocol import Job, JobKind
 from rollback_portal.runner.targets.probes import ProbeOutcome, Prober
 from tests.checks.support.tls_site import tls_site
 from tests.detection.support.messages import list_message_kinds, queue_messages
+from tests.health.support.rounds import save_rounds
 
 __all__ = ["tls_site"]
 EXPIRED = "certificate_expired"
@@ -53,7 +54,7 @@ def record_rounds(team, cause, pattern, site):
         if mark == "x":
             site.fail_with(cause)
         team.now += timedelta(minutes=1)
-        build_round(team.environment, probe_paths(team.environment, None), team.now, "").save()
+        save_rounds([build_round(team.environment, probe_paths(team.environment, None), team.now, "")])
 
 
 @pytest.mark.parametrize("cause", sorted(POSSIBLE_EDGE_OUTAGES))
@@ -160,7 +161,7 @@ def test_outage_of_a_replaced_public_url_explains_nothing(team, tls_site, patter
 def test_partly_blocked_round_is_at_most_a_doubt(team, tls_site):
     environment, now = team.environment, team.now + timedelta(minutes=1)
     tls_site.redirects = {"/shop": tls_site.url.replace("//", "//www.")}
-    build_round(environment, probe_paths(environment, None, ["/", "/shop"]), team.now, "").save()
+    save_rounds([build_round(environment, probe_paths(environment, None, ["/", "/shop"]), team.now, "")])
     environment.live_since = team.now
     assert not find_edge_outage(environment, now, timedelta()).is_certain_outage
     environment.live_since = now
