@@ -14,6 +14,7 @@ from apps.core.exceptions import ALLOWED
 from apps.deployments.models import Environment
 from apps.health.status import get_health
 from apps.incidents.models import Incident
+from apps.incidents.states import IncidentState
 from apps.rollbacks.advice import STATE_PANEL_ID, Remedy, StatePanel, build_state_panel
 from apps.rollbacks.diagnosis import Diagnosis, Rule, StateReport, describe_action
 from apps.rollbacks.models import Rollback
@@ -45,9 +46,12 @@ def build_open_panel(
     )
     link = Link("Compare options", reverse("rollbacks:advice", args=[incident.pk]) + advice_query)
     decision = replace(panel.decision, header=replace(panel.decision.header, link=link))
-    if shows_step and step and step.rule is Rule.RECOVERED and (person is None or may(person, DECLARE, incident)):
-        url = reverse("incidents:resolve", args=[incident.pk])
-        decision = replace(decision, primary=Action("Resolve incident", url=url, hook="dialog-link"))
+    is_recovered = step is not None and step.rule is Rule.RECOVERED
+    is_monitored = step is None and incident.state == IncidentState.MONITORING
+    if (is_recovered or is_monitored) and (person is None or may(person, DECLARE, incident)):
+        resolve = Action("Resolve incident", url=reverse("incidents:resolve", args=[incident.pk]), hook="dialog-link")
+        secondary = (*decision.secondary, resolve)
+        decision = replace(decision, primary=resolve) if is_recovered else replace(decision, secondary=secondary)
     environments = [incident.environment, *(row.environment for row in incident.additional_environments)]
     log_environments = [row for row in environments if person and offers_logs(person, row)]
     return replace(panel, decision=decision, log_environments=log_environments)

@@ -33,7 +33,7 @@ from apps.playbooks.definition import EffectKind
 from apps.releases.targets import TargetStatus
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice import Remedy, StatePanel, get_urgency, list_remedies
-from apps.rollbacks.diagnosis import Diagnosis, StateReport, diagnose, load_reports
+from apps.rollbacks.diagnosis import Diagnosis, Rule, StateReport, diagnose, load_reports
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import add_run_changes, get_planned_effects, has_later_release
 from apps.rollbacks.planning import Change
@@ -120,7 +120,9 @@ class Situation:
         environment, step = diagnosis.environment, diagnosis.report.next_step
         is_primary = environment.pk == incident.environment_id
         featured = {run.group_or_self for run in (self.current_run, *self.worse_runs) if run}
-        has_run_panel = any(step and step.run_id == run.pk and run.group_or_self in featured for run in self.runs)
+        # A successful run's panel leaves the step that follows it to this one.
+        run_id = step.run_id if step and step.rule in (Rule.OPEN_RUN, Rule.WORSE_RUN) else None
+        has_run_panel = any(run.pk == run_id and run.group_or_self in featured for run in self.runs)
         panel = incident_panel.build_open_panel(
             incident,
             person,

@@ -4,12 +4,14 @@ import pytest
 
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.deployments.models import Deployment
+from apps.health.models import Condition, ConditionEnding, ConditionKind
 from apps.incidents import lifecycle
 from apps.web.decision_panel import NO_CHANGE, UNKNOWN, Facet
 from tests.detection.conftest import calm_scenario
 from tests.detection.support.failed_verification import add_person, add_scoped_person
 from tests.health.support.evidence import deploy, record_rounds
 from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.schema_conflicts import migrate_with_live_release, publish_restore_playbook
 from tests.story_model.markup import parse_html
 from tests.support.clients import sign_in
@@ -98,3 +100,24 @@ def test_resolution_is_not_captioned_as_a_recommendation(db):
     header = get_panel(person, incident).header
 
     assert (header.title, header.caption, header.at) == ("Resolved", "The incident ended", incident.resolved_at)
+
+
+@pytest.mark.parametrize("has_recovered", [True, False])
+def test_resolving_is_offered_beside_a_successful_run_and_leads_only_after_a_recovery(scenario, has_recovered):
+    run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    if has_recovered:
+        Condition.objects.create(
+            organisation=scenario.organisation,
+            environment=scenario.environment,
+            kind=ConditionKind.CHECKS,
+            since=run.proposed_at,
+            last_seen_at=run.approved_at,
+            until=run.finished_at,
+            figures={"ending": ConditionEnding.RECOVERED},
+        )
+
+    page = read_page(scenario.rae, scenario.incident)
+
+    (link,) = [link for link in page.find(id="state-panel").find_all("a") if link.text == "Resolve incident"]
+    assert page.find(id="decision").find(having="data-result")
+    assert ("button-primary" in link.attributes["class"]) is has_recovered

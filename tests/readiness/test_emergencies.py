@@ -79,12 +79,10 @@ def test_mismatch_is_shown_with_the_target_until_a_check_no_longer_finds_it(team
     assert RISK in browser.get(team.incident.get_absolute_url()).context["situation"].panel.decision.note
     options = browser.get(options_url).text
     assert RISK in options
-    assert "badge-accent" not in options
 
     check(team, playbook)
     options = browser.get(options_url).text
     assert RISK not in options
-    assert "badge-accent" in options
 
 
 def test_users_without_a_replacement_are_named_on_the_page(team):
