@@ -26,7 +26,8 @@ def test_flag_change_is_offered_planned_and_reported_without_a_target(scenario):
     assert (remedy.label, slug in remedy.url) == ("Turn off a feature", True)
     proposal = read_text(browser, remedy.url)
     assert "new-share-links On to Off share-signing-v2 On to Off" in proposal
-    assert "v2.30.4" not in proposal
+    context = browser.get(remedy.url).context
+    assert (context["shows_target"], context["preview"].target) == (False, scenario.bad)
 
     run = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))
     body = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{run.pk}").json()
