@@ -204,7 +204,7 @@ def test_retention_keeps_open_conditions_and_those_of_open_incidents(environment
     record_rounds(environment, "xx" + "." * 7, ago=600)
     record_rounds(environment, "xx")
     _, *retained = environment.conditions.order_by("since")
-    IncidentFactory(environment=environment, started_at=seconds_ago(900))
+    IncidentFactory(environment=environment, started_at=seconds_ago(900), detected=True)
 
     RETENTION_RULES["conditions"].delete_batch(timezone.now())
 
