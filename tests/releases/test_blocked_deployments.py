@@ -100,10 +100,6 @@ def test_registration_and_new_image_cause_one_email(scenario, poll):
     response = DeploymentResponse.from_model(deployment, scenario.rae)
     assert REASON in response.verification.reason
     assert REASON in format_registration(response.model_dump())
-
-
-def test_registration_says_nothing_about_a_host_that_was_not_asked():
-    assert format_registration({"version": "v2", "reference": "job-2", "confirmed": None}) == "Registered v2 as job-2."
     assert count_new_notices() > 0
 
     poll(blocked_images="shop:v9")
@@ -119,3 +115,7 @@ def test_archived_environment_is_not_announced(poll):
     environment.archived_at = timezone.now()
     environment.save(update_fields=["archived_at"])
     assert (list_blocked_versions(), count_new_notices()) == (["shop:v9"], 0)
+
+
+def test_registration_says_nothing_about_a_host_that_was_not_asked():
+    assert format_registration({"version": "v2", "reference": "job-2", "confirmed": None}) == "Registered v2 as job-2."

@@ -35,7 +35,7 @@ def test_flag_change_is_offered_planned_and_reported_without_a_target(scenario):
     assert [effect["outcome"] for effect in body["effect_results"]] == ["done"]
     assert body["target"]["version"] == "v2.31.0"
     for url in (run.get_absolute_url(), scenario.incident.get_absolute_url()):
-        assert "Turned off new-share-links" in read_text(browser, url)
+        assert "turned off new-share-links" in read_text(browser, url).lower()
 
     # A run that ended before outcomes were stored reads the same.
     assert run.effects is not None

@@ -1,4 +1,4 @@
-"""Tells a proposer why the default target is not recommended, and links to what is."""
+"""Tells a proposer that the target does not fit the database, and links to a way around that."""
 
 from __future__ import annotations
 
