@@ -39,6 +39,7 @@ class StoredResponse(TypedDict):
     fingerprint: dict[str, Any] | None
     detail: NotRequired[str]  # only if it is unclear whether the page works
     is_signed_out: NotRequired[bool]  # only set if no request counted, so the path has no sample
+    edge_host: NotRequired[str]  # where the round's `edge_failure` occurred, which can be a redirect's host
 
 
 class StoredProcess(TypedDict):
@@ -98,6 +99,10 @@ class ProbeRound(OrganisationRow):
     @property
     def signed_out_paths(self) -> list[str]:
         return [path for path, response in self.responses.items() if response.get("is_signed_out")]
+
+    @property
+    def edge_host(self) -> str:
+        return next((response["edge_host"] for response in self.responses.values() if "edge_host" in response), "")
 
     @property
     def is_clean(self) -> bool:

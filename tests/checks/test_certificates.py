@@ -13,6 +13,7 @@ from apps.checks.models import Probe
 from apps.checks.monitoring_preview import preview_monitoring
 from apps.deployments.models import MonitoringChange
 from apps.deployments.services import change_environment
+from apps.health.conditions import describe_condition
 from apps.health.probes import probe_url
 from apps.notifications.models import Notification
 from apps.timeline.audit_log import SYSTEM
@@ -82,6 +83,30 @@ def test_paused_checks_look_again_when_renewal_is_due(production, tls_site):
 
     assert claims == [[], [production], [], [production]]
     assert not get_expiring_certificates([production.pk])
+
+
+@pytest.mark.parametrize(
+    ("cause", "present", "past"),
+    [
+        ("certificate_expired", "The certificate of {} has expired.", "The certificate of {} had expired."),
+        ("certificate_untrusted", "The certificate of {} is not trusted.", "The certificate of {} was not trusted."),
+        ("dns", "The DNS lookup for {} failed.", "The DNS lookup for {} failed."),
+    ],
+)
+def test_condition_names_the_host_and_the_cause(production, tls_site, cause, present, past):
+    tls_site.fail_with(cause)
+    probe_environment(production)
+
+    condition = production.conditions.get()
+    assert describe_condition(condition) == present.format(HOST)
+    assert describe_condition(condition, is_current=False) == past.format(HOST)
+
+
+def test_condition_names_the_host_that_a_redirect_leads_to(production, tls_site):
+    tls_site.redirects["/"] = tls_site.url.replace(HOST, f"www.{HOST}")
+    probe_environment(production)
+
+    assert describe_condition(production.conditions.get()) == f"The certificate of www.{HOST} is for another host name."
 
 
 def test_system_store_is_trusted_together_with_ssl_cert_file(tls_site, monkeypatch):

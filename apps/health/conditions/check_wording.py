@@ -7,8 +7,18 @@ from http import HTTPStatus
 from apps.health.conditions.figures import SIGNED_OUT, CheckFigures, EdgeFigures, ProcessFigures
 from apps.health.models import Condition
 from apps.health.signals import format_percent
-from rollback_portal.runner.network.edge_failures import EdgeFailure
+from rollback_portal.runner.network.edge_failures import DESCRIPTIONS, EdgeFailure
 from rollback_portal.text import format_count
+
+# The other descriptions are already in the past tense.
+PAST_DESCRIPTIONS = {
+    EdgeFailure.CERTIFICATE_EXPIRED: "The certificate of {host} had expired",
+    EdgeFailure.CERTIFICATE_MISMATCH: "The certificate of {host} was for another host name",
+    EdgeFailure.CERTIFICATE_NOT_YET_VALID: "The certificate of {host} was not valid yet",
+    EdgeFailure.CERTIFICATE_UNTRUSTED: "The certificate of {host} was not trusted",
+    EdgeFailure.NETWORK: "The portal could not reach {host}",
+    EdgeFailure.POLICY: "The portal's egress policy blocked {host}",
+}
 
 
 def describe_checks(condition: Condition, is_current: bool = True) -> str:
@@ -28,17 +38,13 @@ def describe_checks(condition: Condition, is_current: bool = True) -> str:
     return f"{rate} of `{condition.subject}` {fail}."
 
 
-def describe_certificate(condition: Condition, is_current: bool = True) -> str:
-    if not is_current:
-        return "The site had an invalid certificate."
-    return f"{EdgeFailure(EdgeFigures.from_condition(condition).code).describe()}."
-
-
-def describe_connection(condition: Condition, is_current: bool = True) -> str:
-    code = EdgeFigures.from_condition(condition).code
-    if code == SIGNED_OUT:
+def describe_edge_failure(condition: Condition, is_current: bool = True) -> str:
+    figures = EdgeFigures.from_condition(condition)
+    if figures.code == SIGNED_OUT:
         return f"Checks {'cannot' if is_current else 'could not'} sign in to `{condition.subject}`."
-    return f"{EdgeFailure(code).describe()}." if is_current else "The portal could not reach the site."
+    failure = EdgeFailure(figures.code)
+    templates = DESCRIPTIONS if is_current else DESCRIPTIONS | PAST_DESCRIPTIONS
+    return f"{templates[failure].format(host=figures.host or 'the site')}."
 
 
 def describe_process(condition: Condition, is_current: bool = True) -> str:

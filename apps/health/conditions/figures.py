@@ -35,6 +35,7 @@ class EdgeFigures:
 
     code: str
     is_fully_blocked: bool = False
+    host: str = ""
 
     @classmethod
     def from_condition(cls, condition: Condition) -> EdgeFigures:

@@ -126,6 +126,10 @@ class ConditionWriter:
         )
         return find_streak_start(times, until, get_max_failure_gap(self.environment.monitoring.interval_seconds))
 
+    @property
+    def _edge_figures(self) -> EdgeFigures:
+        return EdgeFigures(self.latest.edge_failure, self.latest.is_fully_blocked, self.latest.edge_host)
+
     def record_certificate(self) -> None:
         """The condition ends with a round that gets a response and no certificate error."""
         latest, condition = self.latest, self.open.get((ConditionKind.CERTIFICATE, ""))
@@ -136,7 +140,7 @@ class ConditionWriter:
                 times = rounds.filter(at__gte=latest.at - MAX_LOOKBACK).order_by("-at").values_list("at", flat=True)
                 since = find_streak_start(times, latest.at, MAX_CERTIFICATE_GAP)
                 condition = open_condition(self.environment, ConditionKind.CERTIFICATE, "", since)
-            _record_sighting(condition, latest.at, EdgeFigures(latest.edge_failure, latest.is_fully_blocked))
+            _record_sighting(condition, latest.at, self._edge_figures)
         elif condition and has_response and not latest.edge_failure:
             end_condition(condition, latest.at, ConditionEnding.RECOVERED)
 
@@ -149,7 +153,7 @@ class ConditionWriter:
                 reached = rounds.filter(edge_failure__in=["", *EDGE_OUTAGES], is_unreachable=False)
                 since = _find_first_after(rounds, reached) or latest.at
                 condition = open_condition(self.environment, ConditionKind.CONNECTION, "", since)
-            _record_sighting(condition, latest.at, EdgeFigures(latest.edge_failure, latest.is_fully_blocked))
+            _record_sighting(condition, latest.at, self._edge_figures)
         elif condition and not latest.is_unreachable and (latest.requests or latest.responses or latest.edge_failure):
             end_condition(condition, latest.at, ConditionEnding.RECOVERED)
 

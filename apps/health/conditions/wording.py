@@ -12,8 +12,8 @@ TEMPLATES: Mapping[str, Callable[[Condition], str]] = {**SIGNAL_TEMPLATES}
 # These kinds can stay open without being seen, so their templates also have a past tense.
 MEASURED_TEMPLATES: Mapping[str, Callable[[Condition, bool], str]] = {
     ConditionKind.CHECKS: check_wording.describe_checks,
-    ConditionKind.CERTIFICATE: check_wording.describe_certificate,
-    ConditionKind.CONNECTION: check_wording.describe_connection,
+    ConditionKind.CERTIFICATE: check_wording.describe_edge_failure,
+    ConditionKind.CONNECTION: check_wording.describe_edge_failure,
     ConditionKind.PROCESS: check_wording.describe_process,
 }
 

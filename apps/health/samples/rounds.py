@@ -8,6 +8,7 @@ from dataclasses import asdict
 from datetime import datetime
 from statistics import median_low
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
 
@@ -74,7 +75,7 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
             )
             for path in measured
         },
-        responses={path.path: _build_response(path, results) for path in totals},
+        responses={path.path: _build_response(path, results, blocked) for path in totals},
     )
 
 
@@ -114,12 +115,14 @@ def _is_unclear(path: PathTotals) -> bool:
     return path.problem is SampleProblem.INCOMPLETE and not path.failures
 
 
-def _build_response(path: PathTotals, results: Sequence[PathResult]) -> StoredResponse:
+def _build_response(path: PathTotals, results: Sequence[PathResult], blocked: PathResult | None) -> StoredResponse:
     response = StoredResponse(status=path.status, fingerprint=asdict(path.fingerprint) if path.fingerprint else None)
     if _is_unclear(path):
         response["detail"] = path.detail
         if not path.requests and any(result.sign_in_doubt for result in results if result.path == path.path):
             response["is_signed_out"] = True
+    if blocked and blocked.path == path.path:
+        response["edge_host"] = urlsplit(blocked.chain.final.url).hostname or ""
     return response
 
 
