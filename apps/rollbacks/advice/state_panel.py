@@ -34,6 +34,7 @@ from apps.rollbacks.diagnosis import (
     get_overdue_time,
 )
 from apps.rollbacks.planning import RecommendedRollback, has_newer_release
+from apps.rollbacks.planning.schema_conflicts import describe_unhandled_risk
 from apps.rollbacks.progress.container_logs import offers_logs
 from apps.web.decision_panel import (
     NO_CHANGE,
@@ -113,6 +114,8 @@ def build_state_panel(
         is_failing = any(row.is_ongoing and row.kind in FAILING_KINDS for row in diagnosis.report.observed)
         header, tone = _build_neutral_header(environment, is_failing), "failing" if is_failing else "neutral"
         decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions))
+    if response := find_decision(environment):
+        response = _omit_risk(response, diagnosis, decision)
     if not permission:
         run_link = decision.primary if step and step.run_id and step.rule is not Rule.AWAITING_FIX else None
         decision = replace(decision.without_actions(permission.reason), primary=run_link)
@@ -121,10 +124,19 @@ def build_state_panel(
         diagnosis.report,
         decision,
         tone,
-        response=find_decision(environment),
+        response=response,
         overdue_since=get_overdue_time(environment),
         log_environments=[environment] if person and offers_logs(person, environment) else [],
     )
+
+
+def _omit_risk(response: StoredDecision, diagnosis: Diagnosis, panel: DecisionPanel) -> StoredDecision:
+    """Return the stored decision without the schema risk, if the panel already states it."""
+    stated = " ".join([panel.note, *(risk.detail for risk in (panel.risks.items if panel.risks else ()))])
+    conflict = diagnosis.choice.schema_conflict if stated and response.note else None
+    if conflict is None or conflict.risk.message not in stated:
+        return response
+    return replace(response, note=response.note.removesuffix(f" {describe_unhandled_risk(conflict.verdict.loss)}"))
 
 
 def get_run_action(step: NextStep) -> Action:
