@@ -10,7 +10,7 @@ from apps.deployments.models import Environment, Service
 from apps.deployments.permissions import get_release_visibility
 from apps.detection.failed_releases.rollback_offers import may_roll_back
 from apps.rollbacks.advice import StatePanel, build_state_panel, get_urgency, list_remedies
-from apps.rollbacks.diagnosis import Rule, StateReport, diagnose, load_reports
+from apps.rollbacks.diagnosis import Diagnosis, Rule, StateReport, build_reports, load_states
 from apps.rollbacks.proposals import get_proposal_url
 from apps.web.decision_panel import Action
 
@@ -20,7 +20,8 @@ def build_service_panel(service: Service, person: Person, environment_name: str)
     visible = filter_by_visibility(service.environments.active(), get_internal_visibility(person))
     visible = filter_by_visibility(visible, get_release_visibility(person))
     environments = list(visible.select_related("service", "live", "desired", "response").order_by("created_at"))
-    reports = load_reports(environments)
+    states = load_states(environments)
+    reports = build_reports(states.values())
     candidates = [row for row in environments if get_urgency(reports[row.pk])]
     if not candidates:
         return None
@@ -29,7 +30,7 @@ def build_service_panel(service: Service, person: Person, environment_name: str)
     )
     permission = may_roll_back(person, environment)
     panel = build_state_panel(
-        diagnose(environment),
+        Diagnosis(environment, None, states[environment.pk]),
         person,
         proposal_url=get_proposal_url(environment.pk, environment.live),
         remedies=list_remedies(environment, person),

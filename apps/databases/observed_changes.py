@@ -29,12 +29,6 @@ class ObservedChange:
     may_break: bool
 
 
-def list_observed_changes(environment_id: UUID, since: datetime, until: datetime) -> list[ObservedChange]:
-    """Return the schema changes that may have happened in the period, oldest first. One query."""
-    changes = group_observed_changes([environment_id])[environment_id]
-    return [change for change in changes if change.observed_at >= since and change.previous_read_at <= until]
-
-
 def group_observed_changes(environment_ids: list[UUID]) -> dict[UUID, list[ObservedChange]]:
     """Return each environment's stored schema changes, oldest first. One query."""
     changes_by_environment: dict[UUID, list[ObservedChange]] = defaultdict(list)

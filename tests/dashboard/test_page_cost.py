@@ -26,7 +26,7 @@ from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
 
-MAX_APPROVAL_PAGE_QUERIES = 65
+MAX_APPROVAL_PAGE_QUERIES = 62
 OK, FAILED, UNMEASURED = (1, 0), (1, 1), (0, 0)  # the requests and failures of a round
 
 
@@ -143,14 +143,23 @@ def test_failure_costs_the_same_queries_in_ten_environments_as_in_one(add_region
     large = ServiceFactory(slug="ten", organisation=small.organisation)
     environments = add_regions(small, ["eu"]) + add_regions(large, [f"eu-{number}" for number in range(10)])
     browser = sign_in(PersonFactory(organisation=small.organisation, roles=["incident-commander"]))
-    healthy_with_one, healthy_with_ten = count_queries("")  # each environment's history has queries of its own
     for environment in environments:
         record_probe_round(environment, failures=10)
         fail(environment.live)
 
     assert browser.get("/services/ten/matrix/").text.count('data-next-step="faulty_release"') == 10
-    for part in ("matrix/", "state/"):
+    for part in ("", "matrix/", "state/"):
         with_one, with_ten = count_queries(part)
         assert with_ten == with_one, part
-    with_one, with_ten = count_queries("")
-    assert with_ten - healthy_with_ten == with_one - healthy_with_one
+
+
+def test_histories_that_load_together_keep_their_own_rows_and_risks(regions, commander):
+    migrated, migration = regions[1], {"id": "0042_drop_note", "kind": "breaking", "reversible": False}
+    migrated.deployments.filter(pk=migrated.live_id).update(migrations=[migration])
+
+    response = sign_in(commander).get("/services/uploads/")
+
+    for history, environment in zip(response.context["histories"], regions, strict=True):
+        assert [row.target.deployment for row in history.rows] == list(environment.deployments.order_by("-deployed_at"))
+    sections = response.text.split('id="history-')[1:]
+    assert ["Schema risk" in section for section in sections] == [False, True, False]

@@ -9,13 +9,13 @@ from django.utils import timezone
 from apps.databases import reading, schedule
 from apps.databases.evidence import Gap, list_databases
 from apps.databases.models import SchemaSource
-from apps.databases.observed_changes import list_observed_changes
 from apps.deployments.models import Environment
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.readiness import checking
 from apps.readiness.checks import schema
 from apps.readiness.context import CheckContext
 from apps.releases.dependencies import list_failures
+from apps.rollbacks.planning.changes import load_histories
 from rollback_portal.sdk import ProviderError
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY, list_breaking_names
@@ -184,10 +184,11 @@ def test_observed_changes_are_listed_by_period(shop, postgres):
     for sql in (ADD_COUPON, "SELECT", DROP_NOTE):
         postgres.migrate(sql)
         shop.read()
-    first, second = list_observed_changes(shop.environment.pk, start, timezone.now())
+    history = load_histories([shop.environment])[shop.environment.pk]
+    first, second = history.list_schema_changes(start, timezone.now())
     assert (first.names, first.may_break) == (["orders.coupon"], False)
     assert (second.names, second.may_break) == (["orders.note"], True)
-    assert list_observed_changes(shop.environment.pk, start, first.observed_at) == [first]
+    assert history.list_schema_changes(start, first.observed_at) == [first]
 
 
 def test_earlier_configuration_has_the_schema_verdict_of_the_live_release(shop, postgres, advance):

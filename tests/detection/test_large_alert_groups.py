@@ -24,7 +24,7 @@ from tests.detection.support.large_alert_groups import AUTHORIZATION, encode, ma
 from tests.providers.factories import ConnectionFactory
 
 __all__ = ["environment", "source"]
-MAX_QUERIES = 66
+MAX_QUERIES = 61
 MEGABYTE = 1_048_576
 
 

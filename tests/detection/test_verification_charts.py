@@ -53,7 +53,7 @@ def observe(deployment, state, *, minutes=range(30), baseline_minutes=30, **meas
 
 
 def get_charts(deployment):
-    return load_charts(deployment.environment, [deployment])[deployment.pk]
+    return load_charts([deployment.environment], [deployment])[deployment.pk]
 
 
 def test_page_shows_every_verdict_with_its_reason_and_chart(environment, ada):
@@ -175,7 +175,7 @@ def test_only_the_charts_of_a_replaced_release_are_cached(environment):
     deployments = [DeploymentFactory(environment=environment, hours_ago=hours) for hours in (4, 2)]
     for deployment in deployments:
         observe(deployment, "failed", failures=4)
-    load_charts(environment, deployments)
+    load_charts([environment], deployments)
     VerificationSample.objects.update(failures=5)
 
     assert [get_charts(deployment)[0].after.summary for deployment in deployments] == ["40%", "50%"]

@@ -205,7 +205,7 @@ def test_query_count_is_bounded_regardless_of_event_count(
     browser = browser_for(ian)
     for path, max_queries in (
         ("/", 39),
-        (active_incident.get_absolute_url(), 43),
+        (active_incident.get_absolute_url(), 39),
         ("/incidents/", 14),
         (active_incident.status_url, 18),
     ):
@@ -216,6 +216,6 @@ def test_query_count_is_bounded_regardless_of_event_count(
     for number in range(15):
         notes.add_note(active_incident, by=ian, text=f"note {number}")
         post_update(active_incident, by=ian, audience="stakeholder", text=f"update {number}")
-    for path, max_queries in (("/", 39), (active_incident.get_absolute_url(), 43), (active_incident.status_url, 18)):
+    for path, max_queries in (("/", 39), (active_incident.get_absolute_url(), 39), (active_incident.status_url, 18)):
         with django_assert_max_num_queries(max_queries):
             browser.get(path)

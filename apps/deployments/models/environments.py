@@ -214,7 +214,7 @@ class Environment(OrganisationRow):
     @cached_property
     def connected_roles(self) -> frozenset[str]:
         """The roles that have a connection (hosting, flags …), cached."""
-        return frozenset(self.connections.values_list("role", flat=True))
+        return frozenset(link.role for link in self.connections.all())
 
 
 Environment._meta.get_field("name").register_lookup(OrFormer)

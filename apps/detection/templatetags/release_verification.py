@@ -1,6 +1,6 @@
 """Provides verification charts and connection errors to the service page, whose app cannot import this one."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 from uuid import UUID
 
@@ -11,14 +11,19 @@ from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.models import VerificationSample
 from apps.incidents.impact import MeasuredRecovery
 from apps.releases.verification import Chart, can_verify, list_blind_spots, load_charts, load_connection_errors
-from apps.releases.views import HistoryPage, HistoryRow
+from apps.releases.views import HistoryPage
 
 register = template.Library()
 
 
 @register.simple_tag
 def verification_charts(deployment: Deployment, environment: Environment) -> list[Chart]:
-    return load_charts(environment, [deployment]).get(deployment.pk, [])
+    return load_charts([environment], [deployment]).get(deployment.pk, [])
+
+
+@register.simple_tag
+def live_charts(environments: Sequence[Environment]) -> dict[UUID, list[Chart]]:
+    return load_charts(environments, [row.live for row in environments if row.live])
 
 
 class BlockedEnvironment(NamedTuple):
@@ -62,9 +67,10 @@ def current_verification(environments: Iterable[Environment]) -> Deployment | No
 
 
 @register.simple_tag
-def history_charts(history: Iterable[HistoryRow], environment: Environment) -> dict[UUID, list[Chart]]:
+def history_charts(histories: Sequence[HistoryPage]) -> dict[UUID, list[Chart]]:
     """Load the charts of all rows in bulk. Select a row's with `for_deployment`."""
-    return load_charts(environment, [row.target.deployment for row in history])
+    deployments = [row.target.deployment for history in histories for row in history.rows]
+    return load_charts([history.environment for history in histories], deployments)
 
 
 @register.simple_tag
@@ -78,5 +84,5 @@ def history_connection_errors(
 
 @register.filter
 def for_deployment(items_by_deployment: Mapping[UUID, list[object]], deployment: Deployment) -> list[object]:
-    """Return one deployment's part of the result of `history_charts` or `history_connection_errors`."""
+    """Return one deployment's part of a result that was loaded in bulk, such as that of `history_charts`."""
     return items_by_deployment.get(deployment.pk, [])

@@ -34,14 +34,15 @@ def list_affected_environments(incident: Incident) -> list[AffectedEnvironment]:
 
     Prefetch `affected_environments` to avoid queries.
     """
-    primary = next((row for row in incident.affected_environments.all() if row.is_primary), None)
+    rows = incident.affected_environments.all()
+    primary = next((row for row in rows if row.is_primary), None)
     if primary is None:  # its row is saved only once an impact or recovery is set, so use an unsaved default
         primary = AffectedEnvironment(
             organisation_id=incident.organisation_id, incident=incident, environment_id=incident.environment_id
         )
     if Incident.environment.is_cached(incident):  # reuse the loaded environment to avoid a query
         primary.environment = incident.environment
-    return [primary, *incident.additional_environments]
+    return [primary] if all(row.is_primary for row in rows) else [primary, *incident.additional_environments]
 
 
 def get_environments(incident: Incident) -> list[Environment]:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
+from uuid import UUID
 
 from django.db.models import Q, QuerySet
 from django.utils import timezone
@@ -37,6 +38,7 @@ from apps.releases.verdicts import Verdict
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.outcomes import sanitise_text
 
+NEWEST_FIRST = ("-deployed_at", "-pk")
 MAX_RECENT_TARGETS = 20
 MIN_ELIGIBLE_TARGETS = 2  # the default and an alternative
 MAX_ELIGIBLE_TARGETS = 5  # from beyond the recent ones
@@ -212,45 +214,61 @@ def list_targets(
     """
     host_report = fetch_host_report(environment) if query_host else None
     visibility = visibility or Visibility(environments=frozenset({environment.pk}))
-    newest_first = environment.deployments.order_by("-deployed_at", "-pk")
-    targets = load_targets(environment, newest_first[:MAX_RECENT_TARGETS], before, host_report, visibility, fixes_since)
-    if allow_unverified:
-        eligible_targets = [target for target in targets if target.is_eligible]
-    else:
-        eligible_targets = [target for target in targets if target.known_good]
-    has_loaded_all = len(targets) < MAX_RECENT_TARGETS
-    if has_loaded_all or len(eligible_targets) >= MIN_ELIGIBLE_TARGETS:
-        return targets
+    recent = environment.deployments.order_by(*NEWEST_FIRST)[:MAX_RECENT_TARGETS]
+    targets = load_targets([environment], recent, visibility, before, host_report, fixes_since)
+    if (older := _select_older(environment, targets, before, allow_unverified=allow_unverified)) is not None:
+        targets += load_targets([environment], older, visibility, before, host_report, fixes_since)
+    return targets
 
-    # Add a few older eligible deployments, and the live one if it is not among the latest.
-    older = newest_first.exclude(pk__in=[target.deployment.pk for target in targets])
+
+def group_targets(environments: Sequence[Environment], visibility: Visibility) -> dict[UUID, list[Target]]:
+    """Like `list_targets` with `query_host=False`, by environment ID. Only older deployments add queries."""
+    recent_ids = [row.deployments.order_by(*NEWEST_FIRST).values("pk")[:MAX_RECENT_TARGETS] for row in environments]
+    recent = Deployment.objects.filter(pk__in=Deployment.objects.none().values("pk").union(*recent_ids, all=True))
+    loaded = load_targets(environments, recent.order_by(*NEWEST_FIRST), visibility)
+    targets = {}
+    for environment in environments:
+        targets[environment.pk] = [row for row in loaded if row.deployment.environment_id == environment.pk]
+        if (older := _select_older(environment, targets[environment.pk], None, allow_unverified=True)) is not None:
+            targets[environment.pk] += load_targets([environment], older, visibility)
+    return targets
+
+
+def _select_older(
+    environment: Environment, targets: Sequence[Target], before: datetime | None, *, allow_unverified: bool
+) -> QuerySet[Deployment] | None:
+    """Select a few older eligible deployments and the live one, unless enough of the recent `targets` qualify."""
+    eligible_count = sum(target.is_eligible if allow_unverified else target.known_good for target in targets)
+    if len(targets) < MAX_RECENT_TARGETS or eligible_count >= MIN_ELIGIBLE_TARGETS:
+        return None
+    older = environment.deployments.order_by(*NEWEST_FIRST).exclude(pk__in=[row.deployment.pk for row in targets])
     before_issue = older.filter(deployed_at__lt=before) if before else older
     older_eligible = filter_default_targets(before_issue.exclude(IS_UNAVAILABLE), allow_unverified=allow_unverified)
     older_eligible_ids = older_eligible.values("pk")[:MAX_ELIGIBLE_TARGETS]
-    selection = older.filter(Q(pk__in=older_eligible_ids) | Q(pk=environment.live_id))
-    return targets + load_targets(environment, selection, before, host_report, visibility, fixes_since)
+    return older.filter(Q(pk__in=older_eligible_ids) | Q(pk=environment.live_id))
 
 
 def load_targets(
-    environment: Environment,
+    environments: Sequence[Environment],
     selection: QuerySet[Deployment],
-    issue_started_at: datetime | None,
-    host_report: HostReport | None,
     visibility: Visibility,
+    issue_started_at: datetime | None = None,
+    host_report: HostReport | None = None,
     fixes_since: datetime | None = None,
 ) -> list[Target]:
-    """Assess each selected deployment as a rollback target."""
+    """Assess each selected deployment as a rollback target in its environment, which is one of `environments`."""
     deployments = list(annotate_history(annotate_releases_behind(annotate_eligibility(selection))))
     # Load where each release was rolled back or marked bad (its verdict), hiding environments outside `visibility`.
     ruled_out = [row for row in deployments if get_eligibility(row).status in VERDICT_STATUSES]
     full_verdicts = verdicts.get_deployment_verdicts(ruled_out)
     visible_verdicts = {pk: verdict.redact(visibility) for pk, verdict in full_verdicts.items()}
-    # Reuse the live deployment if it is already loaded, which saves a query.
-    loaded_live = next((row for row in deployments if row.pk == environment.live_id), None)
-    live = loaded_live or environment.live
+    environments_by_id = {row.pk: row for row in environments}
+    deployments_by_id: dict[UUID | None, Deployment] = {row.pk: row for row in deployments}
 
     targets = []
     for deployment in deployments:
+        environment = deployment.environment = environments_by_id[deployment.environment_id]
+        live = deployments_by_id.get(environment.live_id) or environment.live  # saves a query
         verdict = visible_verdicts.get(deployment.pk)
         context = FitnessContext(get_eligibility(deployment), issue_started_at, host_report, verdict, fixes_since)
         targets.append(_build_target(deployment, environment, live, context))

@@ -12,10 +12,8 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Visibility
 from apps.deployments.models import Deployment, Environment
-from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, load_targets
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, NEWEST_FIRST, Target, list_targets, load_targets
 from apps.releases.tracking.host import fetch_host_report
-
-NEWEST_FIRST = ("-deployed_at", "-pk")
 
 
 @dataclass(frozen=True)
@@ -53,7 +51,7 @@ def get_target_page(
     if older_ids := listed_ids - latest_ids:
         older = environment.deployments.filter(pk__in=older_ids).order_by(*NEWEST_FIRST)
         host_report = fetch_host_report(environment) if query_host else None
-        targets += load_targets(environment, older, before, host_report, visibility, fixes_since)
+        targets += load_targets([environment], older, visibility, before, host_report, fixes_since)
     listed = [target for target in targets if target.deployment.pk in listed_ids]
     listed.sort(key=lambda target: target.deployment.deployed_at, reverse=True)
     return TargetPage(targets, listed, cursor, _list_cursor_choices(environment))

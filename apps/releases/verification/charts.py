@@ -99,7 +99,7 @@ ERROR_EVENTS = Metric(
 )
 
 
-def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> dict[UUID, list[Chart]]:
+def load_charts(environments: Iterable[Environment], deployments: Iterable[Deployment]) -> dict[UUID, list[Chart]]:
     """Map deployment IDs to the metric charts of their health verification. Normally two queries."""
     observed_ids = [deployment.pk for deployment in deployments if deployment.verification_state]
     # Select each deployment's latest observation whose result matches its current verification state.
@@ -112,11 +112,14 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
         .distinct("deployment_id")
     )
     charts = {row.pk: _settled_charts.get(str(row.pk)) for row in observations}
-    charts |= _compute_charts(environment, [row for row in observations if charts[row.pk] is None])
+    environments_by_id = {environment.pk: environment for environment in environments}
+    for observation in observations:
+        observation.live_period.environment = environments_by_id[observation.live_period.environment_id]
+    charts |= _compute_charts([row for row in observations if charts[row.pk] is None])
     return {observation.deployment_id: charts[observation.pk] for observation in observations}
 
 
-def _compute_charts(environment: Environment, observations: Sequence[ReleaseObservation]) -> dict[UUID, list[Chart]]:
+def _compute_charts(observations: Sequence[ReleaseObservation]) -> dict[UUID, list[Chart]]:
     """Return the charts by observation ID, and cache those that can no longer change."""
     rows = (
         VerificationSample.objects.filter(observation__in=observations)
@@ -129,21 +132,18 @@ def _compute_charts(environment: Environment, observations: Sequence[ReleaseObse
         samples_by_observation[sample.observation_id].append(sample)
     charts = {}
     for observation in observations:
-        observation.live_period.environment = environment
-        charts[observation.pk] = _build_charts(observation, samples_by_observation[observation.pk], environment)
+        charts[observation.pk] = _build_charts(observation, samples_by_observation[observation.pk])
         ended_at, finished_at = observation.live_period.ended_at, observation.finished_at
         if ended_at and finished_at and timezone.now() - max(ended_at, finished_at) > MAX_ROLLOUT_DURATION:
             _settled_charts.set(str(observation.pk), charts[observation.pk])
     return charts
 
 
-def _build_charts(
-    observation: ReleaseObservation, samples: Sequence[VerificationSample], environment: Environment
-) -> list[Chart]:
+def _build_charts(observation: ReleaseObservation, samples: Sequence[VerificationSample]) -> list[Chart]:
     """Return a chart for each metric that each source (the public URL or a monitoring connection) has measured."""
     if observation.window is None:
         return []
-    error_threshold = get_error_threshold_at(environment, observation.finished_at)
+    error_threshold = get_error_threshold_at(observation.live_period.environment, observation.finished_at)
     judged_series = list_judged_series(observation, samples)
     charts = []
     # Reverse alphabetical order puts the public URL, whose source is "url", first.

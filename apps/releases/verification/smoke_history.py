@@ -41,10 +41,10 @@ class SmokeTestRow:
         return self.state == SmokeTestState.FAILED
 
 
-def list_release_tests(deployment: Deployment, *others: Deployment) -> list[SmokeTest]:
+def list_release_tests(*deployments: Deployment) -> list[SmokeTest]:
     """Return the tests of each deployment's release in its environment, oldest first. One query."""
-    matches = Q()
-    for row in (deployment, *others):
+    matches = Q(pk__in=[])
+    for row in deployments:
         matches |= Q(live_period__deployment=row)
         if row.release_id:
             matches |= Q(live_period__environment=row.environment_id, live_period__deployment__release=row.release_id)
@@ -105,11 +105,14 @@ def _select_applicable(
     return applicable + [test for test in results if test.counts_against_release and test.name not in passed_names]
 
 
-def compare_smoke_tests(deployment: Deployment | None, target: Deployment | None) -> list[SmokeTestRow]:
-    """Return a row for each test name."""
+def compare_smoke_tests(
+    deployment: Deployment | None, target: Deployment | None, tests: Sequence[SmokeTest] | None = None
+) -> list[SmokeTestRow]:
+    """Return a row for each test name. Pass `tests` if `list_release_tests` has loaded them."""
     now = timezone.now()
     releases = list(dict.fromkeys(filter(None, (deployment, target))))
-    tests = list_release_tests(*releases) if releases else []
+    if tests is None:
+        tests = list_release_tests(*releases)
     results = {release: select_standing_results(release, tests) for release in releases}
     test_names = sorted({name for by_name in results.values() for name in by_name})
     if deployment and target and deployment != target:

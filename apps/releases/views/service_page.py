@@ -31,7 +31,7 @@ from apps.health.page_changes import compute_digest, get_current_changes
 from apps.incidents.causes import describe_changes
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, load_targets
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, group_targets, load_targets
 from apps.releases.targets.fitness import FitnessResult
 from apps.releases.targets.pagination import get_deployment_page
 from apps.releases.tracking.host import get_hosting_connection
@@ -81,16 +81,16 @@ class EnvironmentPanel:
     """
 
     environment: Environment
-    pin: Pin | None
     freezes: Sequence[Freeze]
-    history: Sequence[HistoryRow]
     live_status: LiveStatus
+    pin: Pin | None = None
+    history: Sequence[HistoryRow] = ()
     traffic_slots: Sequence[TrafficSlot] = ()
     reservation: Reservation | None = None
     window: ReleaseWindow | None = None  # the open window, or the next
     production_links: Sequence[ProductionLink] = ()  # non-production connections that act on production
     shared_holds: Sequence[SharedHold] = ()  # frozen elsewhere but acted on from here
-    shows_releases: bool = True
+    shows_releases: bool = False
     page_changes: Sequence[UnrecognisedPage] = ()
 
     @property
@@ -154,16 +154,24 @@ def build_environment_panels(
     next_windows = {window.environment_id: window for window in upcoming_windows}
     reservations = get_active_reservations(environments, now)
     page_changes = get_current_changes(environments)
+    shown = [environment for environment in environments if release_visibility.includes(get_scope(environment))]
+    targets = group_targets(shown, release_visibility)
 
     panels = []
     for environment in environments:
-        if release_visibility.includes(get_scope(environment)):
-            reservation = reservations.get(environment.pk)
-            window = next_windows.get(environment.pk)
-            panel = _build_panel(environment, freezes, reservation, window, release_visibility, internal_visibility)
-            panel = replace(panel, page_changes=page_changes.get(environment.pk, ()))
-        else:
-            panel = _build_restricted_panel(environment, freezes)
+        own_freezes = [freeze for freeze in freezes if freeze.covers(environment)]
+        panel = EnvironmentPanel(environment, own_freezes, get_live_status(environment))
+        if environment in shown:
+            panel = replace(
+                panel,
+                shows_releases=True,
+                pin=environment.open_pins[0] if environment.open_pins else None,
+                history=_build_history(targets[environment.pk], internal_visibility),
+                traffic_slots=_list_traffic_slots(environment, [row.deployment for row in targets[environment.pk]]),
+                reservation=reservations.get(environment.pk),
+                window=next_windows.get(environment.pk),
+                page_changes=page_changes.get(environment.pk, ()),
+            )
         panels.append(panel)
     return _add_shared_accounts(panels, service.organisation_id, freezes, visibility)
 
@@ -236,32 +244,6 @@ def _list_traffic_slots(environment: Environment, newest_first: Sequence[Deploym
     return get_traffic_slots(environment.live, newest_first, get_current_host_state(environment))
 
 
-def _build_panel(
-    environment: Environment,
-    freezes: Sequence[Freeze],
-    reservation: Reservation | None,
-    window: ReleaseWindow | None,
-    release_visibility: Visibility,
-    internal_visibility: Visibility,
-) -> EnvironmentPanel:
-    """Build an environment's section of the service page, with its recent deployments as possible rollback targets.
-
-    The visibilities are the scopes in which the viewer may see releases and internal details.
-    """
-    targets = list_targets(environment, query_host=False, visibility=release_visibility)
-    deployments = [target.deployment for target in targets]
-    return EnvironmentPanel(
-        environment=environment,
-        pin=environment.open_pins[0] if environment.open_pins else None,
-        freezes=[freeze for freeze in freezes if freeze.covers(environment)],
-        history=_build_history(targets, internal_visibility),
-        live_status=get_live_status(environment),
-        traffic_slots=_list_traffic_slots(environment, deployments),
-        reservation=reservation,
-        window=window,
-    )
-
-
 def _build_history(targets: Sequence[Target], internal_visibility: Visibility) -> list[HistoryRow]:
     return [
         HistoryRow(target, describe_changes(target.deployment), target.eligibility.describe(internal_visibility))
@@ -278,20 +260,8 @@ def get_history_page(
     latest_ids = [str(row.target.deployment.pk) for row in panel.history[: MAX_RECENT_TARGETS - 1]]
     if deployment_id and deployment_id not in latest_ids:
         deployments = get_deployment_page(environment, deployment_id)
-        older = load_targets(environment, deployments, None, None, release_visibility)
+        older = load_targets([environment], deployments, release_visibility)
     return HistoryPage(environment, _build_history(older, internal_visibility) or panel.history, is_latest=not older)
-
-
-def _build_restricted_panel(environment: Environment, freezes: Sequence[Freeze]) -> EnvironmentPanel:
-    covering_freezes = [freeze for freeze in freezes if freeze.covers(environment)]
-    return EnvironmentPanel(
-        environment,
-        pin=None,
-        freezes=covering_freezes,
-        history=(),
-        live_status=get_live_status(environment),
-        shows_releases=False,
-    )
 
 
 def get_current_host_state(environment: Environment) -> HostState:

@@ -12,11 +12,12 @@ from apps.deployments.models import Environment
 from apps.incidents.causes import PresentFailure, get_present_failure
 from apps.incidents.models import Incident
 from apps.releases.targets import describe_mismatches
-from apps.rollbacks.diagnosis.reports import build_reports
+from apps.rollbacks.diagnosis.reports import build_report
 from apps.rollbacks.diagnosis.state import State, load_states
 from apps.rollbacks.diagnosis.statements import Advice, NextStep, Rule, StateReport
 from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step
 from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, list_recent_changes
+from apps.rollbacks.planning.changes import ChangeHistory, load_histories
 from apps.rollbacks.planning.schema_changes import format_names
 
 
@@ -26,10 +27,11 @@ class Diagnosis:
 
     environment: Environment
     incident: Incident | None
+    loaded_state: State | None = None  # if the caller has just loaded it with `load_states`
 
     @cached_property
     def report(self) -> StateReport:
-        report = build_reports([self._state])[self.environment.pk]
+        report = build_report(self._state, self._history)
         if report.next_step is None or report.next_step.rule is not Rule.FAULTY_RELEASE:
             return report
         return replace(report, next_step=self._select_remedy(report.next_step))
@@ -51,7 +53,7 @@ class Diagnosis:
 
     @cached_property
     def changes(self) -> RecentChanges:
-        return list_recent_changes(self.environment, self.failure)
+        return list_recent_changes(self.environment, self.failure, None if self.failure.closed_at else self._history)
 
     @cached_property
     def choice(self) -> TargetChoice:
@@ -59,7 +61,11 @@ class Diagnosis:
 
     @cached_property
     def _state(self) -> State:
-        return load_states([self.environment], self.incident)[self.environment.pk]
+        return self.loaded_state or load_states([self.environment], self.incident)[self.environment.pk]
+
+    @cached_property
+    def _history(self) -> ChangeHistory:
+        return load_histories([self.environment])[self.environment.pk]
 
     def _select_remedy(self, step: NextStep) -> NextStep:
         """Revert what the release changed or, without a fitting target, roll forward."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from datetime import datetime
 from uuid import UUID
 
@@ -13,7 +13,7 @@ from apps.rollbacks.diagnosis.state import State, load_states
 from apps.rollbacks.diagnosis.statements import Observation, StateReport
 from apps.rollbacks.diagnosis.table import observe, select_next_step
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.changes import Change, load_changes
+from apps.rollbacks.planning.changes import Change, ChangeHistory, load_histories
 from apps.timeline.clock_state import adjust_time
 
 
@@ -26,12 +26,11 @@ def load_reports(environments: Iterable[Environment], incident: Incident | None 
 
 
 def build_reports(states: Collection[State]) -> dict[UUID, StateReport]:
-    starts = {state.environment: state.failure_started_at or state.now for state in states}
-    changes = load_changes(starts)
-    return {state.environment.pk: _build_report(state, changes[state.environment.pk]) for state in states}
+    histories = load_histories([state.environment for state in states])
+    return {state.environment.pk: build_report(state, histories[state.environment.pk]) for state in states}
 
 
-def _build_report(state: State, changes: Sequence[Change]) -> StateReport:
+def build_report(state: State, history: ChangeHistory) -> StateReport:
     step = select_next_step(state)
     runs = [
         run
@@ -47,7 +46,7 @@ def _build_report(state: State, changes: Sequence[Change]) -> StateReport:
         observed=(*(observe(condition, state) for condition in state.conditions), *upstream),
         changed=tuple(
             Observation(change.at, change.text)
-            for change in changes
+            for change in history.list_changes(state.failure_started_at or state.now)
             if not any(_has_made(run, change) for run in actions)
         ),
         done=tuple(actions.values()),

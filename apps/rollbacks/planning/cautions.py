@@ -9,7 +9,6 @@ from enum import StrEnum
 
 from apps.databases.baselines import POST_DEPLOY_WINDOW
 from apps.databases.evidence import list_databases
-from apps.databases.observed_changes import list_observed_changes
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState, list_crashing_processes
 from apps.health.edge_outages import find_edge_outage
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ProbeRound, ReleaseObservation
@@ -19,7 +18,7 @@ from apps.incidents.causes import MAX_DETECTION_DELAY, MAX_SUSPECT_AGE, PresentF
 from apps.releases.dependencies import DependencyFailure
 from apps.releases.tracking import DeploymentChange, compare_deployments
 from apps.rollbacks import events
-from apps.rollbacks.planning.changes import MAX_CHANGE_AGE, MAX_CHANGES_PER_SOURCE, list_new_flags
+from apps.rollbacks.planning.changes import MAX_CHANGES_PER_SOURCE, ChangeHistory, list_new_flags
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import assess_live_release
 from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle, get_selected_release_id
@@ -94,18 +93,19 @@ def list_rollouts(environment: Environment, failure: PresentFailure) -> list[Rol
 
 
 def find_caution(
-    environment: Environment,
+    history: ChangeHistory,
     failure: PresentFailure,
     rollouts: Sequence[Rollout],
     outages: Sequence[DependencyFailure],
     now: datetime,
 ) -> Caution | None:
+    environment = history.environment
     return (
         _check_dependencies(environment, outages, now)
         or _check_worse_run(environment, rollouts)
         or check_edge_outage(find_edge_cause(environment, failure, now))
         or _check_failed_rollback(environment)
-        or _check_schema(environment, failure)
+        or _check_schema(history, failure)
         or check_rollouts(environment, failure, rollouts)
     )
 
@@ -198,11 +198,10 @@ def _check_failed_rollback(environment: Environment) -> Caution | None:
     return Caution(Concern.EARLIER_REMEDY, obstacle.description) if selected_id == obstacle.run.target_id else None
 
 
-def _check_schema(environment: Environment, failure: PresentFailure) -> Caution | None:
+def _check_schema(history: ChangeHistory, failure: PresentFailure) -> Caution | None:
     """A migration may break the live release, and cannot be that release's own."""
-    live = environment.live
-    since, until = failure.started_at - MAX_CHANGE_AGE, failure.started_at + MAX_DETECTION_DELAY
-    migrations = list_observed_changes(environment.pk, since, until)[-MAX_CHANGES_PER_SOURCE:]
+    environment, live = history.environment, history.environment.live
+    migrations = history.list_schema_changes(failure.started_at, failure.started_at + MAX_DETECTION_DELAY)
     breaking = [migration for migration in migrations if migration.may_break]
     if live is None or environment.live_since is None or not breaking:
         return None

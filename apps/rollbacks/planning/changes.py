@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -54,25 +54,34 @@ class Change:
         return stored
 
 
-def load_changes(
-    failure_starts: Mapping[Environment, datetime], until: datetime | None = None
-) -> dict[UUID, list[Change]]:
-    """Return each environment's changes since a day before its failure began, oldest first. Two queries."""
-    environment_ids = [environment.pk for environment in failure_starts]
+@dataclass(frozen=True)
+class ChangeHistory:
+    """An environment's latest live periods, up to `until` if that is set, and its schema changes. Oldest first."""
+
+    environment: Environment
+    periods: Sequence[LivePeriod]
+    schema_changes: Sequence[ObservedChange]
+    until: datetime | None
+
+    def list_changes(self, started_at: datetime) -> list[Change]:
+        """Return the changes since a day before a failure began, oldest first."""
+        changes, desired = list(_iter_release_changes(self.periods, started_at)), self.environment.desired
+        if self.until is None and desired and desired.pk != self.environment.live_id:
+            changes += _iter_rollout_changes(desired)
+        changes += map(_describe_schema_change, self.list_schema_changes(started_at, self.until))
+        return sorted(changes, key=attrgetter("at"))
+
+    def list_schema_changes(self, started_at: datetime, until: datetime | None) -> list[ObservedChange]:
+        """Return the last few that may have happened between a day before a failure began and `until`."""
+        recent = [row for row in self.schema_changes if row.observed_at >= started_at - MAX_CHANGE_AGE]
+        return [row for row in recent if until is None or row.previous_read_at <= until][-MAX_CHANGES_PER_SOURCE:]
+
+
+def load_histories(environments: Sequence[Environment], until: datetime | None = None) -> dict[UUID, ChangeHistory]:
+    """Return each environment's history, by ID. Two queries."""
+    environment_ids = [environment.pk for environment in environments]
     periods, schema_changes = _group_periods(environment_ids, until), group_observed_changes(environment_ids)
-    changes_by_environment = {}
-    for environment, started_at in failure_starts.items():
-        changes = list(_iter_release_changes(periods[environment.pk], started_at))
-        if until is None and environment.desired and environment.desired_id != environment.live_id:
-            changes += _iter_rollout_changes(environment.desired)
-        recent = [
-            row
-            for row in schema_changes[environment.pk]
-            if row.observed_at >= started_at - MAX_CHANGE_AGE and (until is None or row.previous_read_at <= until)
-        ]
-        changes += map(_describe_schema_change, recent[-MAX_CHANGES_PER_SOURCE:])
-        changes_by_environment[environment.pk] = sorted(changes, key=attrgetter("at"))
-    return changes_by_environment
+    return {row.pk: ChangeHistory(row, periods[row.pk], schema_changes[row.pk], until) for row in environments}
 
 
 def _group_periods(environment_ids: list[UUID], until: datetime | None) -> dict[UUID, list[LivePeriod]]:

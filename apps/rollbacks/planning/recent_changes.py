@@ -12,7 +12,7 @@ from apps.incidents.causes import MAX_DETECTION_DELAY, PresentFailure, Suspect
 from apps.releases.dependencies import list_failures
 from apps.rollbacks.models import Finding, StoredRecentChanges
 from apps.rollbacks.planning.cautions import Caution, Concern, find_caution, list_rollouts
-from apps.rollbacks.planning.changes import Change, ChangeKind, load_changes
+from apps.rollbacks.planning.changes import Change, ChangeHistory, ChangeKind, load_histories
 
 SUGGESTION_FINDING_CODE = "suggested_action"
 NO_CONCERN = "roll_back_code"  # what a plan stores in place of a `Concern`
@@ -62,13 +62,16 @@ def find_suggestion_finding(findings: Sequence[Finding]) -> Finding | None:
     return next((finding for finding in findings if finding.get("code") == SUGGESTION_FINDING_CODE), None)
 
 
-def list_recent_changes(environment: Environment, failure: PresentFailure) -> RecentChanges:
-    """Return what changed around the failure, and which dependencies failed since."""
+def list_recent_changes(
+    environment: Environment, failure: PresentFailure, history: ChangeHistory | None = None
+) -> RecentChanges:
+    """Return what changed around the failure, and which dependencies failed since. `history` is up to `closed_at`."""
     now = database_now()
     outages = list_failures(environment, failure.started_at - MAX_DETECTION_DELAY, now)
     outages = [outage for outage in outages if outage.started_at <= (failure.resolved_at or now)]
-    changes = load_changes({environment: failure.started_at}, until=failure.closed_at)[environment.pk]
+    history = history or load_histories([environment], until=failure.closed_at)[environment.pk]
+    changes = history.list_changes(failure.started_at)
     changes += [Change(ChangeKind.DEPENDENCY, row.started_at, row.description) for row in outages]
     rollouts = list_rollouts(environment, failure)
-    caution = find_caution(environment, failure, rollouts, outages, now)
+    caution = find_caution(history, failure, rollouts, outages, now)
     return RecentChanges(sorted(changes, key=attrgetter("at")), caution, rollouts[0].suspect if rollouts else None)

@@ -13,6 +13,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.health.status import get_health
 from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.states import IncidentState
+from apps.releases.targets import get_history
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
@@ -99,7 +100,7 @@ def describe_shared_obstacle(environment: Environment, target: Deployment) -> st
     obstacle = find_schema_obstacle(environment)
     if obstacle and (shared_risk := obstacle.describe_shared_risk(target)):
         return f"{obstacle.description} {shared_risk}"
-    return describe_worse_attempt(target)
+    return describe_worse_attempt(target) if get_history(target).was_run_target else ""
 
 
 def filter_started_rollbacks(environment: Environment | UUID) -> QuerySet[Rollback]:

@@ -9,12 +9,14 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions import has_permission
 from apps.databases import setup
-from apps.deployments.models import Deployment, Environment
+from apps.databases.evidence import group_databases
+from apps.deployments.models import Environment
 from apps.providers.models import Connection
-from apps.releases.targets import Target
-from apps.releases.views import HistoryRow
+from apps.releases.targets import Target, get_history
+from apps.releases.views import HistoryPage
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.schema_compatibility import assess_targets
 from apps.rollbacks.planning.target_choice import TargetChoice, choose_target
 from apps.rollbacks.planning.target_risk import RiskCode
@@ -24,32 +26,29 @@ register = template.Library()
 
 
 @register.simple_tag
-def history_schema_risks(
-    history: Iterable[HistoryRow], environment: Environment, person: Person
-) -> dict[UUID, list[str]]:
+def history_schema_risks(histories: Sequence[HistoryPage], person: Person) -> dict[UUID, list[str]]:
     """Warn about past deployments that may not run on the current database schema. Returns lists by deployment ID."""
-    targets = [row.target.deployment for row in history if not row.target.is_live]
-    current_release = environment.rollback_source()  # the one that a rollback would replace
-    verdicts = assess_targets(targets, current_release)
-    warnings = {deployment_id: verdict.loss for deployment_id, verdict in verdicts.items()}  # "" if there is no risk
-    if any(warnings.values()) and not may(person, SEE_INTERNAL, environment):  # a warning names database objects
-        warnings = {pk: RiskCode.SCHEMA_INCOMPATIBLE.label for pk, warning in warnings.items() if warning}
-    return {deployment_id: [warning] for deployment_id, warning in warnings.items() if warning}
+    databases = group_databases([history.environment.pk for history in histories])
+    warnings = {}
+    for history in histories:
+        environment = history.environment
+        targets = [row.target.deployment for row in history.rows if not row.target.is_live]
+        if not databases.get(environment.pk):  # only a reported migration can then be a risk
+            targets = [target for target in targets if get_history(target).has_later_migrations]
+        for pk, verdict in assess_targets(targets, environment.rollback_source()).items():
+            if verdict.loss:  # it names database objects
+                is_visible = has_permission(person, SEE_INTERNAL, environment)
+                warnings[pk] = [verdict.loss if is_visible else RiskCode.SCHEMA_INCOMPATIBLE.label]
+    return warnings
 
 
 @register.simple_tag
-def history_worse_attempts(history: Iterable[HistoryRow], environment: Environment) -> dict[UUID, list[str]]:
+def history_worse_attempts(histories: Iterable[HistoryPage]) -> dict[UUID, list[str]]:
     """Warn about eligible deployments to which a rollback made things worse. Returns lists by deployment ID."""
-    targets = [row.target for row in history]
-    if not any(_was_in_rollback(target.deployment) for target in targets):  # saves a query
-        return {}
-    target_ids = set(environment.rollbacks.made_worse().values_list("target", flat=True))
-    eligible = [target.deployment for target in targets if target.eligibility.is_eligible]
+    eligible = [row.target.deployment for page in histories for row in page.rows if row.target.eligibility.is_eligible]
+    runs = Rollback.objects.made_worse().filter(target__in=[row for row in eligible if get_history(row).was_run_target])
+    target_ids = set(runs.values_list("target", flat=True))
     return {row.pk: [warning] for row in eligible if row.pk in target_ids and (warning := describe_worse_attempt(row))}
-
-
-def _was_in_rollback(deployment: Deployment) -> bool:
-    return bool(deployment.rolled_back_by) or deployment.went_live_at not in (None, deployment.served_at)
 
 
 @register.simple_tag

@@ -39,7 +39,7 @@ def test_failure_fails_a_release_whose_pages_work(team, verified_release, releas
     with frozen_at(team.now):
         assert respond(team.environment).reason == "smoke_test"
     assert team.run(release).state == "failed"
-    context = {"deployment": release, "target": verified_release, "label": "", "is_panel_body": False}
+    context = {"deployment": release, "target": verified_release, "tests": None, "label": "", "is_panel_body": False}
     assert "fails on v2 and passed on v1" in render_to_string("deployments/_smoke_tests.html", context)
 
     fix = team.deploy("v3")
