@@ -21,7 +21,7 @@ PAST_DESCRIPTIONS = {
 }
 
 
-def describe_checks(condition: Condition, is_current: bool = True) -> str:
+def describe_checks(condition: Condition, is_current: bool) -> str:
     figures = CheckFigures.from_condition(condition)
     returns, fail = ("returns", "fail") if is_current and figures.is_repeated else ("returned", "failed")
     # Without an error status, it may be a timeout or missing text.
@@ -38,7 +38,7 @@ def describe_checks(condition: Condition, is_current: bool = True) -> str:
     return f"{rate} of `{condition.subject}` {fail}."
 
 
-def describe_edge_failure(condition: Condition, is_current: bool = True) -> str:
+def describe_edge_failure(condition: Condition, is_current: bool) -> str:
     figures = EdgeFigures.from_condition(condition)
     if figures.code == SIGNED_OUT:
         return f"Checks {'cannot' if is_current else 'could not'} sign in to `{condition.subject}`."
@@ -47,6 +47,6 @@ def describe_edge_failure(condition: Condition, is_current: bool = True) -> str:
     return f"{templates[failure].format(host=figures.host or 'the site')}."
 
 
-def describe_process(condition: Condition, is_current: bool = True) -> str:
+def describe_process(condition: Condition, is_current: bool) -> str:
     is_crashing = is_current and ProcessFigures.from_condition(condition).is_crashing
     return f"`{condition.subject}` {'is crashing' if is_crashing else 'crashed'}."

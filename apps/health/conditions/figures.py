@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Self
 
 from apps.health.models import Condition
 from rollback_portal.stored_json import parse_stored
@@ -11,17 +12,20 @@ SIGNED_OUT = "signed_out"
 
 
 @dataclass(frozen=True)
-class CheckFigures:
+class Figures:
+    @classmethod
+    def from_condition(cls, condition: Condition) -> Self:
+        return parse_stored(cls, condition.figures)
+
+
+@dataclass(frozen=True)
+class CheckFigures(Figures):
     """A path's rolling window at its latest failure. The subject is the path, or "" if the rounds name none."""
 
     status: int | None  # of the latest failure; None without a response
     requests: int
     failures: int
     is_repeated: bool  # a single failed round is common in a healthy service
-
-    @classmethod
-    def from_condition(cls, condition: Condition) -> CheckFigures:
-        return parse_stored(cls, condition.figures)
 
     @property
     def percent(self) -> float:
@@ -30,25 +34,17 @@ class CheckFigures:
 
 
 @dataclass(frozen=True)
-class EdgeFigures:
+class EdgeFigures(Figures):
     """Why requests did not reach the application: an `EdgeFailure`, or SIGNED_OUT for the path that is the subject."""
 
     code: str
     is_fully_blocked: bool = False
     host: str = ""
 
-    @classmethod
-    def from_condition(cls, condition: Condition) -> EdgeFigures:
-        return parse_stored(cls, condition.figures)
-
 
 @dataclass(frozen=True)
-class ProcessFigures:
+class ProcessFigures(Figures):
     """A process, which is the subject. If it is not crashing, it came back up too recently to count as stable."""
 
     restarts: int
     is_crashing: bool
-
-    @classmethod
-    def from_condition(cls, condition: Condition) -> ProcessFigures:
-        return parse_stored(cls, condition.figures)

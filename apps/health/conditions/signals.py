@@ -4,24 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Self
 
 from django.utils.text import capfirst
 
+from apps.health.conditions.figures import Figures
 from apps.health.models import Condition, ConditionKind
 from apps.health.signals import format_percent
-from rollback_portal.stored_json import parse_stored
 from rollback_portal.text import format_count, join_names, pluralise
 
 MAX_NAMED_SERIES = 3
 STORE_PREFIX = "store:"  # of the subject of a dependency that the host reports
-
-
-@dataclass(frozen=True)
-class Figures:
-    @classmethod
-    def from_condition(cls, condition: Condition) -> Self:
-        return parse_stored(cls, condition.figures)
 
 
 @dataclass(frozen=True)

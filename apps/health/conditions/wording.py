@@ -8,7 +8,6 @@ from apps.health.conditions import check_wording
 from apps.health.conditions.signals import SIGNAL_TEMPLATES
 from apps.health.models import Condition, ConditionKind
 
-TEMPLATES: Mapping[str, Callable[[Condition], str]] = {**SIGNAL_TEMPLATES}
 # These kinds can stay open without being seen, so their templates also have a past tense.
 MEASURED_TEMPLATES: Mapping[str, Callable[[Condition, bool], str]] = {
     ConditionKind.CHECKS: check_wording.describe_checks,
@@ -22,5 +21,4 @@ def describe_condition(condition: Condition, *, is_current: bool = True) -> str:
     """Return the fact as a sentence that names its subject. The caller adds its time, in the reader's zone."""
     if condition.kind in MEASURED_TEMPLATES:
         return MEASURED_TEMPLATES[condition.kind](condition, is_current and condition.is_open)
-    template = TEMPLATES.get(condition.kind)
-    return template(condition) if template else f"{ConditionKind(condition.kind).label}: {condition.subject}."
+    return SIGNAL_TEMPLATES[condition.kind](condition)
