@@ -21,7 +21,6 @@ MAX_NAMES = 5
 class ObservedChange:
     """The difference between two consecutive reads. `names` are the first of `object_count` objects, worst first."""
 
-    connection_name: str
     previous_read_at: datetime
     observed_at: datetime
     names: Sequence[str]
@@ -35,7 +34,6 @@ def group_observed_changes(environment_ids: list[UUID]) -> dict[UUID, list[Obser
     for environment_id, databases in group_databases(environment_ids).items():
         changes = [
             ObservedChange(
-                database.name,
                 datetime.fromisoformat(record["previous_read_at"]),
                 datetime.fromisoformat(record["observed_at"]),
                 record["names"],

@@ -17,7 +17,7 @@ from typing import Any, Self
 from django.db.models import Q
 
 from apps.health.path_types import UNAVAILABLE_STATUSES, PathState
-from apps.health.signals import Unit, format_percent
+from apps.health.signals import format_percent
 from apps.health.statistics import EARLY_ERROR_CRITERIA, ErrorCounts, Trend, compute_difference_p, find_error_trend
 from rollback_portal.stored_json import parse_stored
 from rollback_portal.text import join_names
@@ -164,9 +164,10 @@ class RegressionChange:
     after: float
 
     def describe(self) -> str:
-        name, unit = ("Latency", Unit.MILLISECONDS) if self.is_latency else ("Errors", Unit.PERCENT)
         location = f"on {self.path}" if self.path else f"in the {self.source} connection"
-        return f"{name} {location}: {unit.format(self.before)} → {unit.format(self.after)}."
+        if self.is_latency:
+            return f"Latency {location}: {self.before:,.0f} ms → {self.after:,.0f} ms."
+        return f"Errors {location}: {format_percent(self.before)} → {format_percent(self.after)}."
 
 
 @dataclass(frozen=True)

@@ -1,16 +1,6 @@
-"""Formats error rates and latencies. No I/O."""
+"""Formats error rates. No I/O."""
 
 from __future__ import annotations
-
-from enum import Enum, auto
-
-
-class Unit(Enum):
-    PERCENT = auto()
-    MILLISECONDS = auto()
-
-    def format(self, value: float) -> str:
-        return format_percent(value) if self is Unit.PERCENT else f"{value:,.0f} ms"
 
 
 def format_percent(percent: float) -> str:

@@ -55,7 +55,6 @@ class Measurement:
     at: datetime
     stale: bool = False  # too old to reflect the current state
     metric: str = ""  # set where several sources measure the same thing
-    summary: str = ""  # `text` without the value, if the incident's chart shows that
     has_failing_path: bool = False  # a breach, even if the other paths keep `value` within the threshold
     is_recovery_unconfirmed: bool = False  # not a warning, because a user may confirm it by resolving the incident
     source: SourceKind = SourceKind.MONITORING
@@ -132,11 +131,6 @@ class Health:
         return self.exceeds_threshold and not self.is_failing
 
     @property
-    def is_awaiting_check(self) -> bool:
-        """Whether the release has changed since the latest synthetic check."""
-        return self.has_warning(WarningKind.AWAITING_CHECK)
-
-    @property
     def smoke_test_failed_at(self) -> datetime | None:
         """When the live release last failed a smoke test, if that result stands."""
         times = (warning.at for warning in self.warnings if warning.kind is WarningKind.SMOKE_TEST_FAILED)
@@ -157,11 +151,6 @@ class Health:
         """Like `is_healthy`, but also true during a deployment whose checks pass."""
         is_in_doubt = any(warning.kind.traits.state is not HealthState.DEPLOYING for warning in self.warnings)
         return bool(self.fresh) and not self.exceeds_threshold and not is_in_doubt
-
-    @property
-    def has_fault(self) -> bool:
-        """Whether a failure or a warning shows that the live release is no fix."""
-        return self.exceeds_threshold or any(warning.kind.traits.is_fault for warning in self.warnings)
 
     @property
     def rules_out_recovery(self) -> bool:
@@ -219,12 +208,6 @@ class Health:
         """All warnings and failures, or else the first fresh measurement, as text. Empty if there is none."""
         texts = [measurement.text for measurement in self._list_reported()]
         return "; ".join([*(warning.text for warning in self.warnings), *texts])
-
-    @property
-    def summary(self) -> str:
-        """`text` for a page that has the incident's chart, which is refreshed separately and shows the value."""
-        texts = [measurement.summary or measurement.text for measurement in self._list_reported()]
-        return ". ".join([*(warning.text for warning in self.warnings), *texts])
 
     def _list_reported(self) -> list[Measurement]:
         """Return the measurements to display: one per breached metric or, if all are healthy, only the main one."""
@@ -353,11 +336,10 @@ def _measure_errors(
     total, threshold = errors.total, environment.error_threshold_percent
     sample_size = f"{total.description}, " if count_requests else ""
     text = f"{format_percent(total.percent)} error rate ({sample_size}threshold {threshold:g}%)"
-    summary = f"The error rate is {'above' if total.percent > threshold else 'within'} the threshold"
     if errors.failing_paths and total.percent <= threshold:
         paths = sorted(path or "The public URL" for path in errors.failing_paths)
         subject = ", ".join(paths) if len(paths) <= MAX_NAMED_PATHS else f"{len(paths)} paths"
-        text = summary = f"{subject} {pluralise(len(paths), 'is', 'are')} failing"
+        text = f"{subject} {pluralise(len(paths), 'is', 'are')} failing"
     is_stale = readings.is_stale(environment, total.measured_at, now)
     return Measurement(
         total.percent,
@@ -366,7 +348,6 @@ def _measure_errors(
         total.measured_at,
         is_stale,
         ERROR_RATE,
-        summary,
         bool(errors.failing_paths),
         is_recovery_unconfirmed=errors.is_recovery_unconfirmed,
         source=SourceKind.SYNTHETIC,

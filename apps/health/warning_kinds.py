@@ -1,4 +1,4 @@
-"""The kinds of health warning, and what each one means for health, recovery and advice."""
+"""The kinds of health warning, and what each one means for health and recovery."""
 
 from dataclasses import dataclass
 from enum import Enum, StrEnum
@@ -17,7 +17,6 @@ class HealthState(StrEnum):
 class WarningTraits:
     summary: str  # replaces a warning's text where that is too long
     state: HealthState = HealthState.UNKNOWN  # most warnings are inconclusive
-    is_fault: bool = False  # the live release does not count as a fix while it lasts
     is_beyond_error_rate: bool = False  # visitors can be affected although the synthetic checks pass
     allows_recovery: bool = False  # an incident can recover while it lasts
 
@@ -30,24 +29,21 @@ class WarningKind(Enum):
     HOST_TRANSITION = WarningTraits("Release is not ready yet", HealthState.DEPLOYING)
     MAINTENANCE = WarningTraits("Maintenance mode is on")
     # Only an incident's own alerts prevent its recovery.
-    ALERT_FIRING = WarningTraits("Alert is firing", HealthState.UNHEALTHY, is_fault=True, allows_recovery=True)
+    ALERT_FIRING = WarningTraits("Alert is firing", HealthState.UNHEALTHY, allows_recovery=True)
     # A release that failed verification can be mitigated while it stays live.
-    VERIFICATION_FAILED = WarningTraits(
-        "Release failed verification", HealthState.UNHEALTHY, is_fault=True, allows_recovery=True
-    )
-    SMOKE_TEST_FAILED = WarningTraits("Smoke test failed", is_fault=True, is_beyond_error_rate=True)
+    VERIFICATION_FAILED = WarningTraits("Release failed verification", HealthState.UNHEALTHY, allows_recovery=True)
+    SMOKE_TEST_FAILED = WarningTraits("Smoke test failed", is_beyond_error_rate=True)
     # The latest synthetic check measured a release that has been replaced.
     AWAITING_CHECK = WarningTraits("Waiting for the first check")
     # The reason may be on the portal's side, and so hold for every release.
     UNREACHABLE = WarningTraits("Cannot be reached", allows_recovery=True)
-    BROKEN_ASSETS = WarningTraits("Assets do not load", is_fault=True, is_beyond_error_rate=True)
-    # Not a fault, because a fix often changes a page on purpose.
+    BROKEN_ASSETS = WarningTraits("Assets do not load", is_beyond_error_rate=True)
     PAGE_CHANGED = WarningTraits("A page has changed", is_beyond_error_rate=True)
     TEXT_NOT_FOUND = WarningTraits("Required text is missing")
     # A page can be unclear in every release.
     PAGE_UNCLEAR = WarningTraits("A page cannot be checked", allows_recovery=True)
     # The host reports a fault, or a process has only just restarted.
-    UNSTABLE = WarningTraits("The host reported a problem", is_fault=True)
+    UNSTABLE = WarningTraits("The host reported a problem")
     # What showed a failure has not been measured again.
     UNCONFIRMED = WarningTraits("No data since a failure")
 

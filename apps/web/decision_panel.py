@@ -123,7 +123,6 @@ class Changes:
     transitions: tuple[Transition, ...] = ()
     facets: Facets | None = None
     details: tuple[ChangeDetail, ...] = ()
-    instruction: str = ""  # of a waiting step
     link: Link | None = None  # to the plan's steps
     duration: str = ""  # of those steps; follows the link's label where there is room
 

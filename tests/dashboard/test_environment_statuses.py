@@ -29,7 +29,7 @@ RESTART = HealthWarning(WarningKind.UNSTABLE, "Restarted")
     [
         (Health((PASSING,)), "healthy", "0% errors"),
         (Health((FAILING,)), "unhealthy", "34.7% errors"),
-        (Health((replace(FAILING, source=SourceKind.MONITORING, summary="Slow", text="Slow"),)), "unhealthy", "Slow"),
+        (Health((replace(FAILING, source=SourceKind.MONITORING, text="Slow"),)), "unhealthy", "Slow"),
         (Health((replace(PASSING, has_failing_path=True, text="/a is failing"),)), "unhealthy", "/a is failing"),
         (Health((FAILING,), warnings=(STARTING,)), "deploying", "Checks are failing"),
         (Health((PASSING,), warnings=(STARTING, ALERT)), "unhealthy", "Alert"),

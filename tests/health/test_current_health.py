@@ -13,6 +13,7 @@ from apps.health.onset import find_failure_start
 from apps.health.paths import judge_paths
 from apps.health.samples import add_baseline, exceeds_threshold, get_readings, get_totals_before
 from apps.health.status import get_health
+from apps.health.warning_kinds import WarningKind
 from apps.incidents import lifecycle
 from apps.incidents.impact.recovery import get_recovery, record_health
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
@@ -130,7 +131,7 @@ def test_first_check_is_not_awaited_if_checks_have_stopped(environment):
     record_rounds(environment, "xxx", ago=600)
     deploy(environment, "v2", ago=5)
     health = get_health(environment)
-    assert (health.is_awaiting_check, health.lacks_data) == (False, True)
+    assert (health.has_warning(WarningKind.AWAITING_CHECK), health.lacks_data) == (False, True)
 
 
 @pytest.mark.parametrize("is_checked", [False, True])

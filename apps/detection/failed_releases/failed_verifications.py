@@ -8,7 +8,6 @@ from typing import Any
 from uuid import UUID
 
 from django.db.models import QuerySet
-from django.urls import reverse
 from django.utils.text import Truncator
 
 from apps.deployments import events
@@ -57,11 +56,6 @@ class VerificationFailure:
     def summary(self) -> str:
         """The figures behind the verdict."""
         return Truncator(self.reason).chars(MAX_SUMMARY_LENGTH)
-
-    @property
-    def path(self) -> str:
-        """The path of the page that offers the rollback."""
-        return reverse("detection:failed_verification", args=[self.deployment.pk])
 
 
 def find_failure(deployment: Deployment) -> VerificationFailure | None:

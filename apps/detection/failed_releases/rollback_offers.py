@@ -5,7 +5,7 @@ from __future__ import annotations
 from apps.accounts.models import Person
 from apps.core.exceptions import ALLOWED, PermissionResult
 from apps.deployments.models import Environment
-from apps.incidents.models import Incident, IncidentQuerySet
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_declare
 from apps.rollbacks.permissions import may_propose
 
@@ -15,11 +15,7 @@ def may_roll_back(person: Person, environment: Environment) -> PermissionResult:
     permission = may_propose(person, environment)
     if not permission:
         return permission
-    if _filter_open_incidents(person, environment).exists():
+    # An incident that affects the environment is hidden from users without access to its primary environment.
+    if Incident.objects.visible_to(person).active().affecting(environment).exists():
         return ALLOWED
     return may_declare(person, environment)
-
-
-def _filter_open_incidents(person: Person, environment: Environment) -> IncidentQuerySet:
-    """An incident that affects the environment is hidden from users without access to its primary environment."""
-    return Incident.objects.visible_to(person).active().affecting(environment).order_by("-declared_at")

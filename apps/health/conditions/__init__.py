@@ -3,7 +3,7 @@
 A kind's writer calls `record_conditions` in the transaction that stores the fact. Everything else only reads.
 """
 
-from apps.health.conditions.figures import SIGNED_OUT, CheckFigures, EdgeFigures, ProcessFigures
+from apps.health.conditions.figures import CheckFigures, EdgeFigures
 from apps.health.conditions.freshness import is_current
 from apps.health.conditions.processes import record_processes
 from apps.health.conditions.rounds import (

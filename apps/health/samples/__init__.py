@@ -4,12 +4,9 @@ from apps.health.samples.current_errors import CurrentErrors, RecentRound
 from apps.health.samples.error_rate import (
     MAX_FAILURE_GAP,
     MAX_WINDOW,
-    MIN_RECOVERY_ROUNDS,
     MIN_RECOVERY_TIME,
     MIN_WINDOW,
-    ErrorSample,
     find_streak_start,
-    sum_window,
 )
 from apps.health.samples.readings import (
     FailureRate,
@@ -30,7 +27,6 @@ from apps.health.samples.rounds import (
     build_maintenance_round,
     build_round,
     filter_measured,
-    get_baseline,
     get_current_totals,
     get_totals_before,
     list_failure_times,

@@ -10,9 +10,7 @@ from apps.incidents.impact.affected import (
 from apps.incidents.impact.environment_status import (
     OPERATIONAL,
     RECOVERING,
-    EnvironmentHealth,
     EnvironmentStatus,
-    combine_health,
     describe_breaches,
     describe_firing_alerts,
     get_firing_alerts,
@@ -60,6 +58,5 @@ from apps.incidents.impact.scope import (
     list_affected_environments,
     lock_incident,
     require_full_view,
-    spans_environments,
 )
 from apps.incidents.impact.scope_changes import ImpactChange, mark_affected_again, set_impacts

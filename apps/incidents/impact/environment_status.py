@@ -152,16 +152,15 @@ def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility 
         is_visible = visibility.includes(get_scope(environment))
         if health.exceeds_threshold:
             text = f"{environment}: {health.text}" if is_visible else "Another affected environment is unhealthy"
-            # Report one failure per environment. `Health` displays `text` unless there is a `summary`, and displays
-            # only one failure per `metric`, so replace both. Only a failure with a summary can be excused.
-            failure = replace(health.failures[0], text=text, summary="" if health.is_failing else text, metric="")
+            # Report one failure per environment. `Health` displays only one for each `metric`, so clear that.
+            failure = replace(health.failures[0], text=text, metric="")
             (breaches if health.is_failing else downtimes).append(failure)
         elif is_visible:
             warnings += [replace(warning, text=f"{environment}: {warning.text}") for warning in health.warnings]
         elif health.warnings:
             warnings.append(replace(health.warnings[0], text="Another affected environment may be unhealthy"))
     if breaches:
-        return Health(measurements=(*breaches, *(replace(downtime, summary="") for downtime in downtimes)))
+        return Health(measurements=(*breaches, *downtimes))
     if downtimes:
         return Health(tuple(downtimes), warnings=(HealthWarning(WarningKind.DEPLOYING, DEPLOYING_TEXT), *warnings))
     if not all(entry.health.is_healthy for entry in healths):
@@ -171,7 +170,6 @@ def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility 
     overall = replace(
         healths[0].health.fresh[0],
         text="All affected environments are within their thresholds",
-        summary="",
         is_recovery_unconfirmed=any(entry.health.is_recovery_unconfirmed for entry in healths),
     )
     return Health(measurements=(overall,))

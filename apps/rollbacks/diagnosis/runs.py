@@ -35,7 +35,6 @@ class RunPhase(Enum):
 class Run:
     id: UUID
     reference: str
-    title: str
     phase: RunPhase
     proposed_at: datetime
     approved_at: datetime | None = None
@@ -43,17 +42,12 @@ class Run:
     is_automatic: bool = False  # proposed by the portal
     suggested_by: UUID | None = None  # its monitor, while it waits because no automatic start was promised
     is_undo: bool = False
-    is_backward: bool = True
     left_paths_failing: bool = False  # and its outcome says so
     has_target_recovered: bool = False  # it failed after the switch, and now works without another
     replaces_live: bool = False
     incident_id: UUID | None = None
     wait_reason: str = ""  # why it did not start under its pre-approval
     undo_refusal: str = ""
-
-    @property
-    def is_open(self) -> bool:
-        return self.phase in (RunPhase.PROPOSED, RunPhase.RUNNING, RunPhase.STOPPED)
 
 
 def list_rollbacks(environment: Environment) -> list[Rollback]:
@@ -90,14 +84,12 @@ def _load_run(rollback: Rollback, *, is_unassessed: bool) -> Run:
     return Run(
         rollback.pk,
         rollback.reference,
-        rollback.title,
         phase,
         adjust_time(rollback.proposed_at),
         adjust_time(rollback.approved_at),
         result,
         is_automatic=hasattr(rollback, "automatic_proposal"),  # a reverse relation from a higher app
         is_undo=rollback.purpose is RunPurpose.UNDO,
-        is_backward=rollback.purpose.is_backward,
         replaces_live=rollback.previous_id == rollback.environment.live_id,
         incident_id=get_survivor(rollback.incident).pk,
         left_paths_failing=bool(outcome and not outcome.is_unknown and outcome.failing_after),

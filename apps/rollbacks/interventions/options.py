@@ -101,7 +101,7 @@ def list_options(rollback: Rollback, step: Step, person: Person | None, *, in_br
             choices = [choice for choice in choices if choice.name != "retry"]
             choices.insert(0, _build_credentials_option(rollback, step, person, replacement, in_browser=in_browser))
     choices = [_add_approvers(choice, rollback, step, person) for choice in choices]
-    choices.append(_build_cancel_option(rollback, step, denial_reason))
+    choices.append(_build_cancel_option(rollback, denial_reason))
     return sorted(choices, key=lambda choice: bool(choice.unavailable_reason))
 
 
@@ -336,7 +336,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
     return choices
 
 
-def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
+def _build_cancel_option(rollback: Rollback, denial_reason: str) -> StepOption:
     """Build the option to cancel the run, with a description of what happens to its steps."""
     steps = list(rollback.steps.prefetch_related("attempts"))
     active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)

@@ -467,6 +467,3 @@ class FollowUpStage(OrganisationRow):
             ),
         ]
         indexes = [models.Index(fields=["wake_at"], name="stages_due", condition=Q(finished_at=None))]
-
-    def ended_before(self, timestamp: datetime | None) -> bool:
-        return bool(timestamp and self.finished_at and self.finished_at < timestamp)

@@ -21,7 +21,6 @@ from apps.rollbacks.outcomes.data_loss import (
 from apps.rollbacks.outcomes.effectiveness import (
     expect_outcome,
     find_effectiveness_event,
-    get_unassessed_runs,
 )
 from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects, prefetch_effects
 from apps.rollbacks.outcomes.release_cause import BUILD_WINDOW, may_have_built

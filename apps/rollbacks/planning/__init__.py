@@ -55,7 +55,6 @@ from apps.rollbacks.planning.target_choice import (
 )
 from apps.rollbacks.planning.target_risk import (
     RiskCode,
-    TargetRisk,
     find_worst_risks,
     format_option,
     is_stale,

@@ -11,7 +11,6 @@ from apps.rollbacks.proposals.deduplication import propose_deduplicated
 from apps.rollbacks.proposals.proposing import (
     PreparedProposal,
     build_input,
-    get_definition,
     prepare,
     prepare_flag_restoration,
     prepare_replan,
@@ -27,5 +26,5 @@ from apps.rollbacks.proposals.request_reason import (
     with_fallback_reason,
 )
 from apps.rollbacks.proposals.takeover import can_take_over, may_take_over, prepare_takeover, take_over
-from apps.rollbacks.proposals.undo import is_duplicate_undo, prepare_undo, propose_flag_restoration, propose_undo
+from apps.rollbacks.proposals.undo import prepare_undo, propose_flag_restoration, propose_undo
 from apps.rollbacks.proposals.withdrawal import withdraw_proposal

@@ -38,4 +38,4 @@ def build_state(*problems, **fields):
 
 
 def build_run(phase, result=RunResult.NONE, **fields):
-    return Run(uuid4(), "RB-1", "Roll back", phase, result=result, **({"proposed_at": at(-5)} | fields))
+    return Run(uuid4(), "RB-1", phase, result=result, **({"proposed_at": at(-5)} | fields))

@@ -67,7 +67,7 @@ def test_health_is_measured_from_the_end_of_maintenance(scenario):
 
     run = finish(scenario, run)
 
-    assert get_health(reload(scenario)).is_awaiting_check
+    assert get_health(reload(scenario)).has_warning(WarningKind.AWAITING_CHECK)
     assert probe_twice(scenario).is_healthy
     assert not get_failure_rates([reload(scenario)], timezone.now())
     assert not get_tracked_environments()
