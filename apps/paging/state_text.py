@@ -15,7 +15,7 @@ from apps.health.conditions import describe_condition, list_conditions
 from apps.notifications.models import Notification
 from apps.notifications.outbox import sanitise_body
 from apps.notifications.time_format import format_local_time
-from apps.rollbacks.diagnosis import Advice, diagnose, find_decision
+from apps.rollbacks.diagnosis import Advice, diagnose, find_decision, format_note
 
 logger = logging.getLogger(__name__)
 
@@ -67,7 +67,7 @@ def _iter_lines(environment_id: UUID, since: datetime) -> Iterator[str]:
         yield f"{'Since ' if observation.is_ongoing else ''}{format_time(observation.at)}: {observation.text}"
     for action in report.done:
         yield f"{format_time(action.at)}: {action.text} {action.figures}".rstrip()
-    note = decision.note if decision else ""
+    note = format_note(decision.reason, decision.wait_reason) if decision else ""
     if note:
         yield note
     if step := report.next_step:

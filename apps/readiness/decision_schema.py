@@ -16,6 +16,7 @@ from apps.rollbacks.diagnosis import (
     describe_reason,
     find_decision,
     find_response,
+    format_note,
     get_overdue_time,
 )
 
@@ -57,10 +58,10 @@ class ReadinessDecision(Schema):
 
 def build_decision(environment: Environment, report: StateReport) -> ReadinessDecision | None:
     decision = find_decision(environment)
-    if decision is None:
+    if decision is None or decision.decided_at is None:
         return None
     version = environment.live.version if environment.live else "The live release"
-    reason = decision.note or describe_reason(decision.reason, "A rollback")
+    reason = format_note(decision.reason, decision.wait_reason) or describe_reason(decision.reason, "A rollback")
     return ReadinessDecision(
         problem=decision.problem,
         title=TITLES[decision.problem].format(environment=environment, version=version),

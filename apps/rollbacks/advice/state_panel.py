@@ -29,10 +29,11 @@ from apps.rollbacks.diagnosis import (
     NextStep,
     Rule,
     StateReport,
-    StoredDecision,
     find_decision,
+    format_note,
     get_overdue_time,
 )
+from apps.rollbacks.models import EnvironmentResponse
 from apps.rollbacks.planning import RecommendedRollback, has_newer_release
 from apps.rollbacks.planning.schema_conflicts import describe_unhandled_risk
 from apps.rollbacks.progress.container_logs import offers_logs
@@ -74,7 +75,8 @@ class StatePanel:
     report: StateReport
     decision: DecisionPanel
     tone: str  # "step", "failing", "neutral" or "resolved"
-    response: StoredDecision | None = None  # says why no rollback has started by itself
+    response: EnvironmentResponse | None = None
+    response_note: str = ""  # why no rollback has started by itself
     overdue_since: datetime | None = None  # the last evaluation, if no worker has made the next one
     log_environments: Sequence[Environment] = ()  # those whose logs the viewer may ask for
 
@@ -114,8 +116,8 @@ def build_state_panel(
         is_failing = any(row.is_ongoing and row.kind in FAILING_KINDS for row in diagnosis.report.observed)
         header, tone = _build_neutral_header(environment, is_failing), "failing" if is_failing else "neutral"
         decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions))
-    if response := find_decision(environment):
-        response = _omit_risk(response, diagnosis, decision)
+    response = find_decision(environment)
+    note = _omit_risk(format_note(response.reason, response.wait_reason), diagnosis, decision) if response else ""
     if not permission:
         run_link = decision.primary if step and step.run_id and step.rule is not Rule.AWAITING_FIX else None
         decision = replace(decision.without_actions(permission.reason), primary=run_link)
@@ -125,18 +127,19 @@ def build_state_panel(
         decision,
         tone,
         response=response,
+        response_note=note,
         overdue_since=get_overdue_time(environment),
         log_environments=[environment] if person and offers_logs(person, environment) else [],
     )
 
 
-def _omit_risk(response: StoredDecision, diagnosis: Diagnosis, panel: DecisionPanel) -> StoredDecision:
-    """Return the stored decision without the schema risk, if the panel already states it."""
+def _omit_risk(note: str, diagnosis: Diagnosis, panel: DecisionPanel) -> str:
+    """Return the note without the schema risk, if the panel already states it."""
     stated = " ".join([panel.note, *(risk.detail for risk in (panel.risks.items if panel.risks else ()))])
-    conflict = diagnosis.choice.schema_conflict if stated and response.note else None
+    conflict = diagnosis.choice.schema_conflict if stated and note else None
     if conflict is None or conflict.risk.message not in stated:
-        return response
-    return replace(response, note=response.note.removesuffix(f" {describe_unhandled_risk(conflict.verdict.loss)}"))
+        return note
+    return note.removesuffix(f" {describe_unhandled_risk(conflict.verdict.loss)}")
 
 
 def get_run_action(step: NextStep) -> Action:

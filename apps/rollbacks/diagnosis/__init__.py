@@ -8,10 +8,4 @@ from apps.rollbacks.diagnosis.reports import build_reports, load_reports
 from apps.rollbacks.diagnosis.runs import Run, RunPhase, list_rollbacks, load_runs, was_withdrawn
 from apps.rollbacks.diagnosis.state import load_states
 from apps.rollbacks.diagnosis.statements import Advice, NextStep, Observation, Rule, StateReport
-from apps.rollbacks.diagnosis.stored_decision import (
-    StoredDecision,
-    find_decision,
-    find_response,
-    get_overdue_time,
-    get_start_blocker,
-)
+from apps.rollbacks.diagnosis.stored_decision import find_decision, find_response, get_overdue_time, get_start_blocker

@@ -2,33 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from datetime import datetime, timedelta
-from uuid import UUID
 
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.rollbacks.diagnosis.reasons import format_note
 from apps.rollbacks.models import EnvironmentResponse
 
 MAX_LOOP_DELAY = timedelta(minutes=5)
-
-
-@dataclass(frozen=True)
-class StoredDecision:
-    """What the portal does about the environment's main problem, in the codes of `codes.py`.
-
-    `note` is why no rollback starts automatically, or "".
-    """
-
-    problem: str
-    cause: str
-    action: str
-    reason: str
-    run_id: UUID | None
-    decided_at: datetime
-    note: str = ""
 
 
 def get_overdue_time(environment: Environment) -> datetime | None:
@@ -50,13 +31,10 @@ def find_response(environment: Environment) -> EnvironmentResponse | None:
     return None if environment.live_since and response.decided_at < environment.live_since else response
 
 
-def find_decision(environment: Environment) -> StoredDecision | None:
+def find_decision(environment: Environment) -> EnvironmentResponse | None:
     """Return the decision about the environment's problem, or None if none is known."""
     row = find_response(environment)
-    if row is None or row.decided_at is None or not row.problem:
-        return None
-    note = format_note(row.reason, row.wait_reason)
-    return StoredDecision(row.problem, row.cause, row.action, row.reason, row.run_id, row.decided_at, note)
+    return row if row and row.problem else None
 
 
 def get_start_blocker(environment: Environment) -> str:
