@@ -91,7 +91,6 @@ class SeriesComparison:
 
     outcome: Outcome
     observed_count: int
-    baseline_count: int
     observed_median: float | None
     baseline_median: float | None
     p_value: float | None = None
@@ -164,7 +163,6 @@ def compare_series(
     return SeriesComparison(
         outcome=outcome,
         observed_count=len(observed),
-        baseline_count=len(baseline),
         observed_median=median(observed) if observed else None,
         baseline_median=median(baseline) if baseline else None,
         p_value=p_value,

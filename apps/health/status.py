@@ -179,13 +179,6 @@ class Health:
         return any(warning.kind is kind for warning in self.warnings)
 
     @property
-    def state(self) -> str:
-        """The state: "broken" if any threshold is breached, "unmeasured" with a warning or without fresh data."""
-        if self.is_failing:
-            return "broken"
-        return "in_order" if self.is_healthy else "unmeasured"
-
-    @property
     def lacks_data(self) -> bool:
         """Whether there is no recent measurement although there should be one."""
         return not self.fresh and not self.is_paused

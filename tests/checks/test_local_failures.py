@@ -25,6 +25,7 @@ from tests.adapters.conftest import allow_loopback, serve
 from tests.adapters.support.raw import respond_with_bytes
 from tests.checks.support.network import fail_connections
 from tests.checks.support.probing import probe_environment
+from tests.health.states import get_health_state
 
 __all__ = ["allow_loopback", "serve"]
 LOCAL = ["ENETUNREACH", "ENETDOWN", "EADDRNOTAVAIL", "EAFNOSUPPORT", "EPERM", "EACCES", "EMFILE", "ENOBUFS", "EINVAL"]
@@ -130,7 +131,7 @@ def test_checks_and_health_are_unknown_without_a_network(shop, site, monkeypatch
     assert run_check(shop, {"path": "/"}).passed is passed
     assert run_check(shop, {"failing_percent": 1}).passed is passed
     probe_environment(shop)
-    assert get_health(shop).state == health
+    assert get_health_state(get_health(shop)) == health
 
 
 @pytest.mark.parametrize("has_route", [True, False])

@@ -23,6 +23,7 @@ from apps.releases.views.service_page import build_environment_panels
 from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.models import Event
 from tests.checks.support.probing import probe_environment
+from tests.health.states import get_health_state
 from tests.incidents.factories import IncidentFactory, create_live_deployment, create_production_environment
 from tests.runners.support.private_site import serve_site
 
@@ -288,13 +289,13 @@ def test_environment_is_healthy_only_with_recent_rounds_within_limit(environment
     """`failures` holds each round's failure count, oldest first; the last round was `ago` seconds ago."""
     create_rounds(environment, *failures, requests=requests, ago=ago)
     health_status = get_health(environment)
-    assert (health_status.state, health_status.text) == (state, text)
+    assert (get_health_state(health_status), health_status.text) == (state, text)
 
 
 def test_infrequent_probe_is_not_stale_between_rounds(environment):
     environment.probe_settings = {"every_seconds": 300}
     create_rounds(environment, 0, ago=400)
-    assert get_health(environment).state == "in_order"
+    assert get_health_state(get_health(environment)) == "in_order"
 
 
 def test_dns_failure_counts_as_unmeasured(environment):
@@ -303,7 +304,7 @@ def test_dns_failure_counts_as_unmeasured(environment):
     probe_round = probe_environment(environment)
     assert (probe_round.requests, probe_round.failures) == (0, 0)
     assert "Could not resolve host" in probe_round.detail
-    assert get_health(environment).state == "unmeasured"
+    assert get_health_state(get_health(environment)) == "unmeasured"
 
 
 def test_rounds_of_previous_release_are_ignored(environment):
@@ -311,7 +312,7 @@ def test_rounds_of_previous_release_are_ignored(environment):
     assert readings.get_readings(environment).error_percent == pytest.approx(66.7, abs=0.1)
     ProbeRound.objects.filter(pk=latest.pk).update(live_since=latest.at)
     assert readings.get_readings(environment).error_percent == 0
-    assert get_health(environment).state == "in_order"
+    assert get_health_state(get_health(environment)) == "in_order"
 
 
 def test_later_release_does_not_change_the_past_of_a_chart(environment):

@@ -22,6 +22,7 @@ from tests.accounts.factories import PersonFactory
 from tests.db_scans import DEPLOYMENTS, EVENTS, PROBE_ROUNDS, count_scanned_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.detection.support.failed_verification import fail
+from tests.health.states import get_health_state
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
@@ -66,7 +67,7 @@ def test_paginated_overview_agrees_with_the_environments_own_health(db, monkeypa
 
     overview = Overview(environment.organisation_id, FULL_VISIBILITY)
 
-    assert overview.health[environment.pk].state == expected.state == state
+    assert get_health_state(overview.health[environment.pk]) == get_health_state(expected) == state
     assert overview.health[environment.pk].synthetic_error_percent == expected.synthetic_error_percent
     assert [row.health for row in overview.environment_rows] == [expected]
 

@@ -37,6 +37,7 @@ from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
+from tests.health.states import get_health_state
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.providers.support.webhook_delivery import post_webhook
@@ -188,7 +189,7 @@ def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario
     assert breached_health.text.count("20%") == 1  # the trigger and the synthetic check measure the same thing
     ProbeRound.objects.all().delete()
     Environment.objects.filter(pk=environment.pk).update(live_since=database_now())
-    assert get_health(environment).state == "unmeasured"
+    assert get_health_state(get_health(environment)) == "unmeasured"
 
 
 @pytest.mark.parametrize("is_resolved", [False, True])

@@ -24,7 +24,7 @@ from apps.status_pages.status_page.components import list_component_statuses
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
-from tests.health.states import get_state_or_warning
+from tests.health.states import get_health_state, get_state_or_warning
 from tests.health.support.evidence import (
     deploy,
     fail_verification,
@@ -79,7 +79,7 @@ def test_one_path_among_many_is_judged_alone(environment, pattern, path_state, h
     environment.error_threshold_percent = 10
     record_rounds(environment, pattern, other_paths=19)
     assert judge_paths(environment, seconds_ago(300), timezone.now())["/login"].state == path_state
-    assert get_health(environment).state == health_state
+    assert get_health_state(get_health(environment)) == health_state
     assert exceeds_threshold(get_readings(environment), 10) is (health_state == "broken")
 
 
@@ -118,7 +118,7 @@ def test_health_is_unknown_until_the_first_check_of_a_release(environment, befor
     assert (health.is_healthy, health.is_failing, health.synthetic_error_percent) == (False, False, None)
     assert (readings.error_percent, readings.detail) == (None, f"{health.text}.")
     record_rounds(environment, first_check)
-    assert get_health(environment).state == state
+    assert get_health_state(get_health(environment)) == state
 
 
 def test_release_that_is_learned_of_late_has_only_its_own_checks(environment):
@@ -225,9 +225,9 @@ def test_replacement_of_a_slow_release_recovers_only_if_it_is_fast(environment, 
     deploy(environment, "v2", ago=70)
     assert (get_state_or_warning(environment), observe_recovery(incident)) == ("awaiting_check", None)
     record_rounds(environment, "....", latency_ms=latency_ms)
-    assert (get_health(environment).state, bool(observe_recovery(incident))) == (state, state == "in_order")
+    assert (get_health_state(get_health(environment)), bool(observe_recovery(incident))) == (state, state == "in_order")
     Deployment.objects.filter(version="v2").update(verification_state="verified")
-    assert get_health(environment).state == "in_order"
+    assert get_health_state(get_health(environment)) == "in_order"
 
 
 def test_latency_that_did_not_fail_the_release_is_not_reported(environment):

@@ -27,6 +27,7 @@ from apps.releases.tracking.live_sync import apply_host_report, is_report_unchan
 from apps.timeline.models import Event
 from rollback_portal.sdk.shared import runner_jobs
 from tests.detection.conftest import calm_scenario
+from tests.health.states import get_health_state
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.support.clients import sign_in
 
@@ -122,14 +123,14 @@ def test_crashing_process_is_unhealthy_while_the_report_is_current(
     report = build_report(monkeypatch, scenario.bad.reference, "", processes=[worker])
     environment = apply_host_report(scenario.environment, report)
     assert get_health(environment).text == "worker-1 is crashing"
-    assert get_overall_health(Incident.objects.get()).state == "broken"
-    assert get_health(Environment.objects.defer("host_report").get(pk=environment.pk)).state == "broken"
-    assert get_health(environment, timezone.now() + timedelta(minutes=3)).state == "unmeasured"
+    assert get_health_state(get_overall_health(Incident.objects.get())) == "broken"
+    assert get_health_state(get_health(Environment.objects.defer("host_report").get(pk=environment.pk))) == "broken"
+    assert get_health_state(get_health(environment, timezone.now() + timedelta(minutes=3))) == "unmeasured"
     set_live(environment, scenario.good, since=timezone.now(), source=SOURCE_RUN)
-    assert get_health(environment).state == "unmeasured"
+    assert get_health_state(get_health(environment)) == "unmeasured"
 
     report = build_report(monkeypatch, scenario.good.reference, "", processes=[worker | {"is_crashing": False}])
-    assert get_health(apply_host_report(environment, report)).state == "unmeasured"
+    assert get_health_state(get_health(apply_host_report(environment, report))) == "unmeasured"
 
 
 def test_faulty_release_is_not_imported_as_good(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -38,6 +38,7 @@ from tests.adapters.support.relay import write_certificate
 from tests.checks.support.probing import probe_environment
 from tests.deployments.factories import ServiceFactory
 from tests.errors import raises_code
+from tests.health.states import get_health_state
 from tests.providers.factories import ConnectionFactory
 from tests.runners.records import create_enrolled_runner, create_script_connection, set_last_seen
 from tests.runners.support.private_site import serve_site
@@ -143,7 +144,7 @@ def test_every_check_goes_through_a_real_runner(site, start_runner):
     environment = create_environment(runner, site.url)
     event_count = Event.objects.count()
     probe_environment(environment)
-    assert get_health(environment).state == "in_order"
+    assert get_health_state(get_health(environment)) == "in_order"
     assert run_check(environment, {"path": "/health", "contains": "ok", "failing_percent": 0}).passed
     assert run_check(environment, {"path": "/health", "method": "POST"}).passed is None
     assert take_sample(environment).requests == 1
@@ -223,7 +224,7 @@ def test_unavailable_runner_is_unknown_and_never_replaced_by_the_portal(environm
     BREAKAGES[cause](Runner.objects.get())
 
     assert cause in probe_environment(environment).detail
-    assert get_health(environment).state == "unmeasured"
+    assert get_health_state(get_health(environment)) == "unmeasured"
     assert run_check(environment, {"path": "/"}).passed is None
     assert run_check(environment, {"failing_percent": 100}).passed is None
     assert take_sample(environment).problem == SampleProblem.SOURCE_ERROR

@@ -58,14 +58,6 @@ class VerificationFailure:
         return Truncator(self.reason).chars(MAX_SUMMARY_LENGTH)
 
 
-def find_failure(deployment: Deployment) -> VerificationFailure | None:
-    """Return the deployment's latest verification failure, or None (without a query) if none stands."""
-    if not deployment.has_failed_verification:
-        return None
-    failures = list_deployment_events(deployment, events.VERIFICATION_FAILED)
-    return VerificationFailure.from_event(deployment, failures[-1]) if failures else None
-
-
 def find_regression_during_outage(deployment: Deployment) -> VerificationFailure | None:
     """Return the live deployment's first regression that a failing dependency made inconclusive, or None."""
     observations = ReleaseObservation.objects.filter(live_period__deployment=deployment, live_period__ended_at=None)
@@ -77,10 +69,14 @@ def find_regression_during_outage(deployment: Deployment) -> VerificationFailure
 
 def find_live_failure(environment: Environment) -> VerificationFailure | None:
     """Return the failure of the live deployment, unless someone has marked it as known good since."""
-    failure = find_failure(environment.live) if environment.live else None
-    if failure is None:
+    live = environment.live
+    if live is None or not live.has_failed_verification:
         return None
-    good_marks = list_deployment_events(failure.deployment, events.MARKED_GOOD) if failure.deployment.good else []
+    failures = list_deployment_events(live, events.VERIFICATION_FAILED)
+    if not failures:
+        return None
+    failure = VerificationFailure.from_event(live, failures[-1])
+    good_marks = list_deployment_events(live, events.MARKED_GOOD) if live.good else []
     is_overruled = any(mark.occurred_at > failure.failed_at for mark in good_marks)
     return None if is_overruled else failure
 

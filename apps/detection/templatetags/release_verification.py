@@ -8,12 +8,14 @@ from django import template
 
 from apps.accounts.permissions import Visibility, get_scope
 from apps.deployments.models import Deployment, Environment, VerificationState
+from apps.detection.failed_releases.failed_verifications import find_live_failure
 from apps.health.models import VerificationSample
 from apps.incidents.impact import MeasuredRecovery
 from apps.releases.verification import Chart, can_verify, list_blind_spots, load_charts, load_connection_errors
 from apps.releases.views import HistoryPage
 
 register = template.Library()
+register.filter("live_failure", find_live_failure)
 
 
 @register.simple_tag

@@ -82,10 +82,6 @@ def get_duration(run: Rollback | RollbackGroup) -> timedelta | None:
     return run.finished_at - run.approved_at if run.approved_at and run.finished_at else None
 
 
-def estimate_duration(steps: Iterable[Step]) -> timedelta:
-    return timedelta(seconds=sum(step.typical_seconds for step in steps))
-
-
 def estimate_playbook_duration(definition: Definition) -> timedelta:
     """Return the typical total duration of a playbook's steps, before planning."""
     return timedelta(seconds=sum(estimate_step_seconds(step, get_installed_catalogue()) for step in definition.steps))

@@ -62,7 +62,6 @@ from apps.web.requests import Request
 
 # In these states the panel shows an approval or an outcome. In the others, the run is in progress.
 DECISION_STATES = FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.NEEDS_OPERATOR}
-STATES_WITH_ERROR_RATE = frozenset({RollbackState.AWAITING_APPROVAL, RollbackState.SUCCEEDED})
 EMPTY_BALLOT = read_submitted_vote(None)
 
 
@@ -136,7 +135,7 @@ def build_panel_context(
 
 def _load_readings(rollback: Rollback) -> Readings:
     """Return the current error rate and, if approvers see it as a failing signal, the rate before the release."""
-    if rollback.state not in STATES_WITH_ERROR_RATE:
+    if rollback.state != RollbackState.AWAITING_APPROVAL:
         return Readings()
     environment, release = rollback.environment, rollback.previous
     readings = get_readings(environment)

@@ -48,7 +48,6 @@ from apps.rollbacks.presenters import LoadedRun, PlanReview
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
-    estimate_duration,
     estimate_recovery_at,
     find_step_awaiting_approval,
     has_overrunning_step,
@@ -166,7 +165,6 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "error_percent": None if readings.stale else readings.error_percent,
         "readings": readings,
         "is_failing": exceeds_threshold(readings, rollback.environment.error_threshold_percent),
-        "estimated_duration": estimate_duration(run.steps),
         "healthy_at": recovery_at,
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "seconds_left": round((recovery_at - now).total_seconds()) if recovery_at and not is_finished else 0,

@@ -28,6 +28,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification.error_baseline import run_url_check
 from apps.timeline.models import Event
 from tests.detection.support.public_url import get_observation
+from tests.health.states import get_health_state
 from tests.support.clients import make_api_client, sign_in
 from tests.timeline.consuming import consuming_events
 
@@ -117,7 +118,10 @@ def test_change_between_releases_warns_then_suspends_the_pass_until_the_page_ret
     assert not list_changes(team)
     probe(team, 2)
     health = get_health(team.environment, team.now)
-    assert (health.state, [warning.kind for warning in health.warnings]) == ("unmeasured", [WarningKind.PAGE_CHANGED])
+    assert (get_health_state(health), [warning.kind for warning in health.warnings]) == (
+        "unmeasured",
+        [WarningKind.PAGE_CHANGED],
+    )
     assert judge_paths(team.environment, since, team.now)["/"].state is PathState.CHANGED
     assert location in list_changes(team)[0].description
     assert is_known_good(good_release)
@@ -127,7 +131,7 @@ def test_change_between_releases_warns_then_suspends_the_pass_until_the_page_ret
 
     team.site.redirects = {}
     probe(team, 1)
-    assert get_health(team.environment, team.now).state == "in_order"
+    assert get_health_state(get_health(team.environment, team.now)) == "in_order"
     assert team.environment.live.verification == good_release.verification
 
 

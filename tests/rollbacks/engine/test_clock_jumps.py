@@ -19,6 +19,7 @@ from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.verification import hold_time
+from tests.health.states import get_health_state
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 
 CLOCK_SKEW = timedelta(hours=3)
@@ -37,7 +38,7 @@ def run_worker_with_skewed_clock(scenario: Scenario) -> ClockMonitor:
 
 def test_future_dated_observations_are_not_current(scenario: Scenario) -> None:
     run_worker_with_skewed_clock(scenario)
-    assert get_health(scenario.environment).state == "unmeasured"
+    assert get_health_state(get_health(scenario.environment)) == "unmeasured"
     assert not get_live_status(scenario.environment).is_current
     assert worker.count_live_workers() == 0
 
@@ -54,7 +55,7 @@ def test_polling_resumes_immediately_after_clock_is_set_back(scenario: Scenario,
     assert (host_polling.poll_due(), run_due_probes()) == (1, 1)
     scenario.environment.refresh_from_db()
     assert (scenario.environment.live, get_live_status(scenario.environment).is_current) == (scenario.good, True)
-    assert get_health(scenario.environment).state == "in_order"
+    assert get_health_state(get_health(scenario.environment)) == "in_order"
     clock.check()
     assert caplog.text.count("clock moved back by") == 1
 
