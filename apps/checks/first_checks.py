@@ -9,7 +9,7 @@ from apps.checks.models import Probe
 from apps.deployments import events
 from apps.deployments.models import DEFAULT_INTERVAL_SECONDS, Environment
 from apps.health.periods import get_serving_start
-from apps.health.round_queries import was_checked
+from apps.health.round_queries import find_latest_round
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -24,6 +24,6 @@ def schedule_first_check(event: Event) -> None:
     if environment is None or environment.live_since is None:
         return
     serving_start = get_serving_start(environment, environment.live_since, environment.serving_since)
-    if not was_checked(environment, serving_start):
+    if not find_latest_round(environment, serving_start):
         due_at = serving_start + MAX_FIRST_CHECK_DELAY
         Probe.objects.filter(environment=environment, next_at__gt=due_at).update(next_at=due_at)

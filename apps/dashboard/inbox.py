@@ -81,14 +81,6 @@ class Task:
 
 
 @dataclass(frozen=True)
-class OutagePage:
-    """An unacknowledged page without an incident. `title` says what is wrong now."""
-
-    page: Page
-    title: str
-
-
-@dataclass(frozen=True)
 class UnattendedIncident:
     """An open incident with an unacknowledged page, no commander, or a handover that the viewer has not accepted."""
 
@@ -113,7 +105,7 @@ class Inbox:
     tasks: list[Task]
     folded_incidents: list[UnattendedIncident]
     folded_tasks: list[Task]
-    outage_pages: Sequence[OutagePage] = ()
+    outage_pages: Sequence[Page] = ()  # unacknowledged, and without an incident
     undo_tasks: Sequence[Task] = ()  # shown before everything else
 
     @property
@@ -285,17 +277,13 @@ def _get_pages_by_incident(overview: Overview, person: Person) -> dict[UUID, Pag
     return {page.incident_id: page for page in pages if page.incident_id}
 
 
-def _list_outage_pages(overview: Overview, person: Person) -> list[OutagePage]:
+def _list_outage_pages(overview: Overview, person: Person) -> list[Page]:
     """Return the outages' pages that the person can acknowledge."""
     # An open failure always has a next check, so a quiet overview needs no query.
     responses = [find_response(row.environment) for row in _list_production_rows(overview) if row.health]
     environments = [response.environment_id for response in responses if response and response.next_check_at]
     pages = Page.objects.triggered().filter(incident=None, environment__in=environments).order_by("triggered_at")
-    return [
-        OutagePage(page, page.display_title)
-        for page in pages.select_related("environment__service")
-        if may_acknowledge(person, page)
-    ]
+    return [page for page in pages.select_related("environment__service") if may_acknowledge(person, page)]
 
 
 def _list_production_rows(overview: Overview) -> list[EnvironmentRow]:

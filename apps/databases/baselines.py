@@ -15,7 +15,7 @@ from django.db.models import Min, Q, QuerySet
 
 from apps.databases.models import BaselineStatus, SchemaBaseline
 from apps.deployments.models import Environment, LivePeriod
-from apps.health.round_queries import has_passed_since, was_checked
+from apps.health.round_queries import find_latest_round, has_passed_since
 from apps.incidents.models import Incident
 from apps.releases.identity import ReleaseIdentity, has_same_code
 from apps.releases.targets import list_targets
@@ -90,7 +90,7 @@ def is_starting(environment: Environment, now: datetime) -> bool:
     if environment.live_problem or environment.live_transition:
         return True
     # A container without a health check has no problem while it migrates, but it does not answer requests.
-    if was_checked(environment, environment.live_since):
+    if find_latest_round(environment, environment.live_since):
         return not has_passed_since(environment, environment.live_since)
     return bool(environment.public_url) and now - environment.live_since < MAX_FIRST_PROBE_DELAY
 

@@ -33,11 +33,6 @@ def list_measured_rounds(environment: Environment, since: datetime, until: datet
     return list(filter_measured(since, until).filter(environment=environment).order_by("at"))
 
 
-def was_checked(environment: Environment, since: datetime | None = None) -> bool:
-    """Return whether a round has run, even if it measured nothing."""
-    return (environment.probe_rounds.filter(at__gte=since) if since else environment.probe_rounds).exists()
-
-
 def has_passed_since(environment: Environment, since: datetime) -> bool:
     """Return whether any round measured something and had no failure."""
     return filter_measured(since).filter(environment=environment, failures=0).exists()

@@ -51,17 +51,14 @@ def announce_assessment(event: Event) -> None:
             kind=NotificationKind.RUN_WARNING,
             link_url=run.get_absolute_url(),
         )
-    if not run.is_unattended_drill:
-        _post_in_chats(run, text, deduplication_key, NotificationKind.RUN_WARNING)
-
-
-def _post_in_chats(run: Rollback, text: str, deduplication_key: str, kind: NotificationKind) -> None:
+    if run.is_unattended_drill:
+        return
     for chat in list_run_connections(CHAT_ROLE, run.incident, run.environment_id):
         enqueue_in_thread(
             chat,
             f"{text}\n{settings.BASE_URL}{run.get_absolute_url()}",
             deduplication_key=deduplication_key,
-            kind=kind,
+            kind=NotificationKind.RUN_WARNING,
             scopes=[get_scope(run)],
             incident=run.incident,
         )

@@ -265,7 +265,7 @@ def add_baseline(readings: Readings, environment: Environment, release: Deployme
     baseline = get_baseline(environment, release, live_at)
     return replace(
         readings,
-        baseline_error_percent=baseline.error_percents.get(""),
+        baseline_error_percent=baseline.error_percent,
         baseline_max_latency_ms=baseline.median_latency_ms,
     )
 

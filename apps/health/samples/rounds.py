@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime
@@ -38,9 +37,9 @@ class RoundTotals(NamedTuple):
 
 
 class Baseline(NamedTuple):
-    """The error rate of each measured path, with "" for all together, and the median of the slowest responses."""
+    """The error rate of all paths together, and the median of the slowest responses."""
 
-    error_percents: Mapping[str, float]
+    error_percent: float | None
     median_latency_ms: int | None
 
 
@@ -163,19 +162,11 @@ def get_baseline(environment: Environment, release: Deployment, live_at: datetim
     Pages show it beside the current error rate, so it uses the same rolling window.
     """
     latest_first = _filter_before(environment, release, live_at).order_by("-at")
-    rounds = list(latest_first.only("requests", "failures", "at", "slowest_ms", "paths"))
+    rounds = list(latest_first.only("requests", "failures", "at", "slowest_ms"))
     window = select_window([ErrorSample(row.requests, row.failures, row.at) for row in rounds])
-    requests: Counter[str] = Counter()
-    failures: Counter[str] = Counter()
-    latencies = []
-    for row in rounds[: len(window)]:
-        for path, result in (row.paths | {"": {"requests": row.requests, "failures": row.failures}}).items():
-            requests[path] += result["requests"]
-            failures[path] += result["failures"]
-        if row.slowest_ms is not None:
-            latencies.append(row.slowest_ms)
-    error_percents = {path: 100 * failures[path] / count for path, count in requests.items() if count}
-    return Baseline(error_percents, median_low(latencies) if latencies else None)
+    requests, failures = sum(row.request_count for row in window), sum(row.failure_count for row in window)
+    latencies = [row.slowest_ms for row in rounds[: len(window)] if row.slowest_ms is not None]
+    return Baseline(100 * failures / requests if requests else None, median_low(latencies) if latencies else None)
 
 
 def _filter_before(environment: Environment, release: Deployment, live_at: datetime) -> QuerySet[ProbeRound]:

@@ -76,7 +76,6 @@ class IncidentAdvice:
     judgement: Assessment
     options: tuple[RankedOption, ...]
     recovery_deadline: datetime
-    now: datetime
     diagnosis: Diagnosis
     target: Deployment | None
     target_risk: TargetRisk | None
@@ -97,15 +96,12 @@ class IncidentAdvice:
         return f"Your decision matrix selects {join_names(names, 'or')}." if names else ""
 
 
-def assess_incident(
-    incident: Incident, answers: Symptoms, now: datetime | None = None, *, requester: Person | None = None
-) -> IncidentAdvice:
+def assess_incident(incident: Incident, answers: Symptoms, *, requester: Person | None = None) -> IncidentAdvice:
     """Rank the recovery options for an incident, given the triage answers.
 
     The incident should be loaded with its related objects, as for the incident page. The approvers are those of a
     proposal by `requester`, by default the user who declared the incident.
     """
-    now = now or timezone.now()
     deadline = get_recovery_deadline(incident)
     published = [PlaybookOption(*pair) for pair in with_definitions(get_available(incident.organisation_id))]
     definitions = [definition for playbook, definition in published if not playbook.file_deleted_at]
@@ -129,9 +125,8 @@ def assess_incident(
         answers=answers,
         matrix=matrix,
         judgement=matrix_result,
-        options=rank_options(matrix_result, offers, now=now, deadline=deadline),
+        options=rank_options(matrix_result, offers, now=timezone.now(), deadline=deadline),
         recovery_deadline=deadline,
-        now=now,
         diagnosis=diagnosis,
         target=target,
         target_risk=choice.risk,

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from apps.deployments.models import Environment
 from apps.health.metrics import ERROR_RATE_CHECK, METRIC_ROLES
-from apps.health.round_queries import was_checked
+from apps.health.round_queries import find_latest_round
 from apps.playbooks.definition import Check, CheckStep, Definition, HumanStep, Stage, Step, get_installed_catalogue
 from apps.rollbacks.planning.production_reach import list_changing_steps
 
@@ -28,7 +28,7 @@ def add_error_rate_checks(definition: Definition, environment: Environment) -> D
     change_indexes = [
         index for index, step in enumerate(definition.steps) if step in changing_steps or _is_manual_change(step)
     ]
-    if not change_indexes or not was_checked(environment):
+    if not change_indexes or not find_latest_round(environment):
         return definition
 
     check_step = _build_error_rate_check(environment)
