@@ -95,10 +95,11 @@ class MountInspector:
                     reason = explain_unseen_path(error.filename, error)
                     yield "ok", f"{subject} is not rolled back, and the runner cannot see if it has changed. {reason}"
                     continue
-                if has_changed:
+                if has_changed is not False:
                     # What a container can write to is usually data, such as uploads.
                     level = "ok" if self._is_written_by_containers(mount) else "warning"
-                    yield level, f"{subject} has changed since {self.version}, and is not rolled back."
+                    change = "has changed" if has_changed else "has too many files to check for changes"
+                    yield level, f"{subject} {change} since {self.version}, and is not rolled back."
 
     def _list_mounts(self, service: str, target: Definition | None) -> list[Mount]:
         """Return the service's volumes and bind mounts, including the anonymous volumes that Compose carries over."""
@@ -173,18 +174,22 @@ class MountInspector:
             for other in others
         )
 
-    def _was_deployed_since(self, mount: Mount, service: str, target: Definition) -> bool:
+    def _was_deployed_since(self, mount: Mount, service: str, target: Definition) -> bool | None:
         """Return whether a bind mount's files changed since the target's deployment, other than by the live release.
 
-        Raises OSError if no change was seen, but a part of the mount could not be read.
+        Return None if it has too many files. Raises OSError if no change was seen, but a part could not be read.
         """
         start = datetime.fromisoformat(target.created_at).timestamp()
         end = float("inf")
         containers = self.project_state.containers[service]
         if containers and self._is_written_by_containers(mount):
             end = max(datetime.fromisoformat(container.created_at).timestamp() for container in containers)
-        times = enumerate(iter_change_times(mount["source"]), start=1)
-        return any(count == MAX_FILES or start < changed_at < end for count, changed_at in times)
+        for count, changed_at in enumerate(iter_change_times(mount["source"]), start=1):
+            if start < changed_at < end:
+                return True
+            if count == MAX_FILES:
+                return None
+        return False
 
 
 def _read_archive(stream: IO[bytes]) -> ImageContent:

@@ -100,7 +100,7 @@ class PlanNotes:
             running=definitions.running,
             planned=self._planned,
             named_services=rollback.release.images,
-            named_variables=[*kept_names, *rollback.changed_variables],
+            named_variables=[*kept_names, *rollback.changed_variables, *rollback.edits.variables],
             named_keys=named_keys,
             literal_names=self.literal_names,
         ).list_notes()

@@ -116,6 +116,27 @@ def test_other_differences_are_notes_without_their_values(shop):
     assert (shop.engine.state_directory / "definitions.json").stat().st_mode & 0o777 == 0o600
 
 
+def test_tag_that_reaches_the_container_through_its_env_file_is_no_difference(shop):
+    for version in ("1.0", "2.0"):
+        shop.deploy(version, {"env_file": ".env"})
+    plan = shop.roll_back()
+    assert "stays different" not in plan["text"]
+    assert shop.web["variables"]["TAG"].startswith("1.0@")
+
+
+def test_mount_with_too_many_files_is_a_risk_but_not_said_to_have_changed(tmp_path, monkeypatch):
+    monkeypatch.setattr("rollback_portal.runner.compose.mounts.MAX_FILES", 1)
+    # The fake Engine cannot open an image.
+    monkeypatch.setattr("rollback_portal.runner.compose.mounts.MountInspector._has_changed", lambda *_: False)
+    (tmp_path / "site").mkdir()
+    shop = Shop(tmp_path, clock=datetime(2100, 1, 1, tzinfo=UTC))
+    for version in ("1.0", "2.0"):
+        shop.deploy(version, {"volumes": [f"{tmp_path / 'site'}:/site:ro"]})
+    text = shop.plan()["text"]
+    assert "has too many files to check for changes" in text
+    assert "has changed" not in text
+
+
 def test_health_check_alone_is_restored_only_on_request(shop):
     shop.deploy("1.0", {})
     shop.deploy("2.0", {"healthcheck": {"test": ["CMD", "probe"]}})
