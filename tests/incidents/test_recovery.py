@@ -24,8 +24,8 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory
-from tests.health.support.evidence import deploy
-from tests.health.support.rounds import save_round
+from tests.health.support.evidence import deploy, report_worker
+from tests.health.support.rounds import save_host_report, save_round
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.metrics.history_builder import HistoryBuilder
 from tests.providers.factories import ConnectionFactory
@@ -122,6 +122,21 @@ def test_removing_the_failing_check_needs_a_user_to_confirm_the_recovery(inciden
     probe(environment)
     assert recovered_at(incident) is None
     assert list_unconfirmed_environments(reload(incident)) == [environment]
+
+
+def test_recovery_from_a_crash_is_dated_when_it_was_measured_and_not_when_it_was_confirmed(environment):
+    deploy(environment, "v1", 900)
+    incident = IncidentFactory(environment=environment, started_at=timezone.now() - 10 * MINUTE)
+    report_worker(environment, is_crashing=True)
+    record_recoveries()
+    stable = {"worker": {"restarts": 3, "is_crashing": False}}
+    report = {"at": timezone.now().isoformat(), "live": environment.live.reference, "processes": stable}
+    save_host_report(environment, report)
+    ended_at = environment.conditions.get(kind="process").until
+    assert ended_at
+
+    probe(environment)
+    assert recovered_at(incident) == ended_at
 
 
 def test_recovery_time_outlives_its_condition(incident, ian):

@@ -241,13 +241,18 @@ class _Evidence:
         since = row.affected_since - MAX_WINDOW
         if any(not reading.is_within_threshold and reading.at > since for reading in self.health.measurements):
             return None  # its source fell silent
+        ended_at = max(map(self._get_end, self.breaches), default=self.now)
         if self.breaches and all(breach.kind == ConditionKind.CHECKS for breach in self.breaches):
-            return max(breach.until if breach.until and breach.has_recovered else self.now for breach in self.breaches)
+            return ended_at
         # A new release's processes and metrics have not had time to fail.
         settled_at = get_current_period(row.environment, self.now).start + MIN_RECOVERY_TIME
         has_crashed = any(breach.kind == ConditionKind.PROCESS for breach in self.breaches)
         is_settled = self.now >= settled_at and not (has_crashed and row.environment.host_state.predates(settled_at))
-        return self.now if is_settled or self.is_resolving else None
+        return ended_at if is_settled or self.is_resolving else None
+
+    def _get_end(self, breach: Condition) -> datetime:
+        """Return when a measurement first showed that the breach was over, or else now."""
+        return breach.until if breach.until and breach.has_recovered else self.now
 
     def _find_verified_fix(self) -> datetime | None:
         """Return when the environment was measured as healthy after a successful run that ended a measured failure.
