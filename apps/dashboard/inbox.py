@@ -319,7 +319,9 @@ def _build_problem_task(overview: Overview, person: Person, row: EnvironmentRow)
     if step and _has_permission(person, PROPOSE, environment):
         task = Task("urgent", step.title, str(environment), row.next_step_url, "View next step", observations=observed)
         if step.rule is Rule.FAULTY_RELEASE:
-            return replace(task, observations=tuple(dict.fromkeys((step.evidence, *observed))))
+            return replace(
+                task, title="Decide what to do", observations=tuple(dict.fromkeys((step.evidence, *observed)))
+            )
         if step.rule is Rule.OPEN_RUN and (has_problem or observed):
             return replace(task, state="open", action="View run")
     if not has_problem or not _has_permission(person, DECLARE, environment):

@@ -137,7 +137,7 @@ def test_blamed_release_stays_after_cancellation_and_resolution(scenario):
     assert list_titles(scenario.rae, "View run") == [f"Open {run.reference}"]
 
     commands.cancel(run, by=scenario.rae, reason="Not now")
-    assert list_titles(scenario.rae, "View next step") == [f"Revert or fix {run.previous}"]
+    assert list_titles(scenario.rae, "View next step") == ["Decide what to do"]
 
     lifecycle.resolve(scenario.incident, by=scenario.rae, note="Worked around", anyway=True)
     assert any(str(scenario.environment) in task.title + task.subject for task in load_inbox(scenario.rae).tasks)

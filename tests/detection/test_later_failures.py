@@ -49,7 +49,7 @@ def test_later_release_is_rolled_back_automatically(calm_scenario, watch, pre_ap
 
     run = Rollback.objects.get()
     assert (run.incident, run.state, run.target) == (incident, "queued", calm_scenario.good)
-    assert calm_scenario.bad.version in find_suggestion_finding(run.plan.findings)["text"]
+    assert find_suggestion_finding(run.plan.findings)["level"] == "ok"
 
 
 def test_later_failure_does_not_change_the_title(incident):

@@ -77,8 +77,8 @@ def test_live_updates_include_the_verdict_of_the_live_release(environment, ada):
 
     html = compact_html(sign_in(ada).get("/services/shop/now/"))
 
-    assert "v1 is failed." in html
-    assert "40% after it" in html
+    assert 'data-verification="failed"' in html
+    assert "40%" in html
 
 
 def test_chart_queries_do_not_grow_with_the_history(environment, ada):

@@ -46,7 +46,7 @@ def test_failing_path_has_one_condition_from_its_first_failure(environment):
     assert (condition.since, condition.last_seen_at) == (rounds[2].at, rounds[-1].at)
     assert condition.live_period.deployment == environment.live
     assert CheckFigures.from_condition(condition) == CheckFigures(500, requests=4, failures=4, is_repeated=True)
-    assert describe_condition(condition) == "`/login` returns 500. 100% of checks fail."
+    assert describe_condition(condition) == "`/login` returns 500. 100% of its checks fail."
 
 
 def test_one_failed_round_is_not_repeated(environment):
@@ -54,7 +54,7 @@ def test_one_failed_round_is_not_repeated(environment):
 
     condition = environment.conditions.get()
     assert not CheckFigures.from_condition(condition).is_repeated
-    assert describe_condition(condition) == "`/login` returned 500. 1 check failed."
+    assert describe_condition(condition) == "`/login` returned 500. 1 of its checks failed."
 
 
 def test_recovery_needs_a_clean_minute_and_is_dated_at_its_first_round(environment):
@@ -76,7 +76,7 @@ def test_silence_is_no_recovery(environment):
     assert condition.is_open
     assert is_current(condition, environment, seconds_ago(590))
     assert not is_current(condition, environment, timezone.now())
-    assert describe_condition(condition, is_current=False) == "`/login` returned 500. 100% of checks failed."
+    assert describe_condition(condition, is_current=False) == "`/login` returned 500. 100% of its checks failed."
 
 
 def test_new_release_ends_nothing_until_it_has_passed(environment):

@@ -1,5 +1,6 @@
 """The table of next steps, in both directions: no step without evidence, and none missing with it."""
 
+from datetime import timedelta
 from uuid import uuid4
 
 import pytest
@@ -84,6 +85,15 @@ def test_outage_and_incident_are_no_evidence_against_a_release(story):
     open_condition(story.environment, "checks")
     report = read_report(story)
     assert (len(report.observed), report.changed[-1].text, report.next_step) == (1, "v2 went live.", None)
+
+
+def test_checks_that_last_failed_before_the_release_are_not_stated_until_they_fail_again(story):
+    open_condition(story.environment, "checks")
+    Condition.objects.update(last_seen_at=story.environment.live_since - timedelta(seconds=1))
+    assert read_report(story).observed == ()
+
+    open_condition(story.environment, "checks")
+    assert len(read_report(story).observed) == 1
 
 
 @pytest.mark.parametrize("kind", ["verification", "smoke_test", "trigger"])

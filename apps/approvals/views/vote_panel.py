@@ -16,6 +16,7 @@ from rollback_portal.text import format_count
 def build_header(approval_request: ApprovalRequest, *, icon: str, title: str, reference: Link | None = None) -> Header:
     is_overdue = approval_request.is_overdue
     deadline_label = "Due in" if approval_request.due_at and not is_overdue else "Expires in"
+    deadline = Deadline(approval_request.current_deadline, deadline_label, is_overdue)
     is_automatic_proposal = approval_request.is_automatic and approval_request.subject_kind == "plan"
     return Header(
         icon=icon,
@@ -25,7 +26,7 @@ def build_header(approval_request: ApprovalRequest, *, icon: str, title: str, re
         else f"Requested by {approval_request.requester_label}",
         at=approval_request.requested_at,
         reference=reference,
-        deadline=Deadline(approval_request.current_deadline, deadline_label, is_overdue),
+        deadline=deadline if approval_request.state == ApprovalState.OPEN else None,
     )
 
 

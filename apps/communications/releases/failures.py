@@ -39,7 +39,6 @@ from apps.notifications.personal_messages import (
     send_direct_messages,
 )
 from apps.notifications.scoped_channels import CHAT_ROLE
-from apps.notifications.time_format import format_local_time
 from apps.paging.alert_paging import send_monitor_pages
 from apps.paging.failure_paging import page_for_outage
 from apps.paging.lifecycle import lock_incident
@@ -276,8 +275,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
         informed_ids.add(resolved.filter(seq__lt=event.seq).newest_first().values_list("actor", flat=True).first())
 
     subject = fit_subject(END_SUBJECTS[end.ending], environment)
-    began = format_local_time(environment.organisation, failures[-1].started_at)
-    body = f"{subject}.\n{end.summary}\nThe failure began at {began}."
+    body = f"{subject}.\n{end.summary}"
     key, path = f"failure-ended:{end.failure_id}", _get_environment_path(environment)
     scopes = [get_scope(environment)]
     send_quietly(

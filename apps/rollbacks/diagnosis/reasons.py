@@ -7,7 +7,7 @@ from apps.rollbacks.diagnosis.codes import Reason
 RUN_TEXTS: dict[str, str] = {
     Reason.RUN_IN_PROGRESS: "{run} is in progress.",
     Reason.RUN_STOPPED: "{run} has stopped, and blocks other rollbacks.",
-    Reason.AWAITING_APPROVAL: "{run} is waiting for approval.",
+    Reason.AWAITING_APPROVAL: "{run} is waiting for a person.",
     Reason.MEASURING_OUTCOME: "{run} has run, and its outcome is being measured.",
     Reason.WORSE_OUTCOME: "{run} made things worse.",
     Reason.ROLLBACK_DID_NOT_HELP: "{run} did not end the failure.",

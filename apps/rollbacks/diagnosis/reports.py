@@ -7,6 +7,7 @@ from datetime import datetime
 from uuid import UUID
 
 from apps.deployments.models import Environment
+from apps.health.models import Condition, ConditionKind
 from apps.incidents.models import Incident
 from apps.rollbacks.diagnosis.actions import describe_action
 from apps.rollbacks.diagnosis.state import State, load_states
@@ -43,7 +44,7 @@ def build_report(state: State, history: ChangeHistory) -> StateReport:
         for row in state.upstream_failures
     )
     return StateReport(
-        observed=(*(observe(condition, state) for condition in state.conditions), *upstream),
+        observed=(*(observe(row, state) for row in state.conditions if not _predates_release(row, state)), *upstream),
         changed=tuple(
             Observation(change.at, change.text)
             for change in history.list_changes(state.failure_started_at or state.now)
@@ -52,6 +53,12 @@ def build_report(state: State, history: ChangeHistory) -> StateReport:
         done=tuple(actions.values()),
         next_step=step,
     )
+
+
+def _predates_release(condition: Condition, state: State) -> bool:
+    """Checks that last failed before the live release, as during its own switch, say nothing about it."""
+    live_since = state.environment.live_since
+    return condition.kind == ConditionKind.CHECKS and live_since is not None and condition.last_seen_at < live_since
 
 
 def _is_response(run: Rollback, state: State) -> bool:

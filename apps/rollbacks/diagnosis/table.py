@@ -53,7 +53,7 @@ def _follow_open_run(state: State) -> NextStep | None:
         return None
     run = min(runs, key=lambda run: (run.approved_at is None, run.state in PROGRESSING_STATES))
     if run.approved_at is None:
-        evidence = Observation(adjust_time(run.proposed_at), f"{run.reference} is waiting for approval: {run.title}.")
+        evidence = Observation(adjust_time(run.proposed_at), f"{run.reference} has not started: {run.title}.")
     else:
         status = "is in progress" if run.state in PROGRESSING_STATES else "has stopped"
         evidence = Observation(adjust_time(run.approved_at), f"{run.reference} {status}: {run.title}.")
@@ -83,7 +83,7 @@ def _revert_release(state: State) -> NextStep | None:
     evidence = next(_iter_evidence(state, release), None)
     if evidence is None:
         return None
-    return NextStep(Rule.FAULTY_RELEASE, Advice.REVERT_OR_FIX, f"Revert or fix {release.version}", evidence)
+    return NextStep(Rule.FAULTY_RELEASE, Advice.REVERT_OR_FIX, "View next step", evidence)
 
 
 def _iter_evidence(state: State, release: Deployment) -> Iterator[Observation]:

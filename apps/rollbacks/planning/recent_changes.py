@@ -48,7 +48,7 @@ class RecentChanges:
         return Finding(
             level="warning" if warning else "ok",
             code=SUGGESTION_FINDING_CODE,
-            text=warning or "The recent changes raise no concern about this plan.",
+            text=warning or "The recent changes are recorded with this plan.",
             recent_changes=StoredRecentChanges(
                 suggested_action=self.caution.concern if self.caution else NO_CONCERN,
                 changes=[row.serialize() for row in self.changes],

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, timedelta
 
-from django.db.models import F
+from django.db.models import F, Q
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -14,6 +14,8 @@ from apps.deployments.models import Deployment, Environment, ImageState, format_
 from apps.deployments.permissions import get_release_visibility
 from apps.health.conditions import describe_condition
 from apps.health.models import Condition, ConditionKind
+from apps.health.path_types import UNAVAILABLE_STATUSES
+from apps.health.periods import MAX_START_UP_DURATION
 from apps.incidents.models import Incident
 from apps.releases.targets import (
     VERDICT_STATUSES,
@@ -246,7 +248,13 @@ def _describe_last_failure(target: Deployment) -> str:
     conditions = Condition.objects.filter(
         environment=target.environment_id, kind__in=RELEASE_CONDITION_KINDS, live_period__deployment=target
     )
-    condition = conditions.filter(since__gte=F("live_period__started_at")).order_by("-since").first()
+    is_unavailable = Q(figures__contains={"status": None})
+    for status in UNAVAILABLE_STATUSES:
+        is_unavailable |= Q(figures__contains={"status": status})
+    # A switch often stops the old release before the host reports the new one.
+    is_replacement = is_unavailable & Q(since__gt=F("live_period__ended_at") - MAX_START_UP_DURATION)
+    own = conditions.filter(since__gte=F("live_period__started_at"))
+    condition = own.exclude(pk__in=conditions.filter(is_replacement).values("pk")).order_by("-since").first()
     if condition is None:
         return ""
     since = condition.since.astimezone(UTC)

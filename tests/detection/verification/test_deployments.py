@@ -116,7 +116,7 @@ def test_report_of_a_stuck_rollout_asks_for_nothing_once_the_same_release_starts
     run_hosted(team, "v2", 30, **FAILED_JOB)
     queue_messages(team.environment, team.now)
     email = Notification.objects.get(person=team.admin)
-    ongoing_marks = ["\nSince ", "\nNext step: "]
+    ongoing_marks = ["\nNext step: "]
     assert [mark for mark in ongoing_marks if mark in email.text] == ongoing_marks
 
     run_hosted(team, "v2", 15)

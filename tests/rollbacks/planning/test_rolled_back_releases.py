@@ -204,3 +204,8 @@ def test_plan_states_a_problem_that_began_while_its_unverified_target_was_live(s
         organisation=scenario.organisation, kind="checks", subject="/", live_period=period, figures=figures, **times
     )
     assert "target_was_failing" in list_codes()
+
+    scenario.environment.conditions.filter(kind="checks").update(figures=figures | {"status": 502})
+    assert "target_was_failing" in list_codes()
+    scenario.environment.conditions.filter(kind="checks").update(since=period.ended_at - timedelta(seconds=10))
+    assert "target_was_failing" not in list_codes(), "it was being replaced"
