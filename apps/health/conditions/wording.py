@@ -10,7 +10,6 @@ from apps.health.conditions.signals import SIGNAL_TEMPLATES
 from apps.health.models import Condition, ConditionKind
 from apps.health.signals import format_percent
 from rollback_portal.runner.network.edge_failures import DESCRIPTIONS, EdgeFailure
-from rollback_portal.text import format_count
 
 # The other descriptions are already in the past tense.
 PAST_DESCRIPTIONS = {
@@ -28,16 +27,12 @@ def _describe_checks(condition: Condition, is_current: bool) -> str:
     returns, fail = ("returns", "fail") if is_current and figures.is_repeated else ("returned", "failed")
     # Without an error status, it may be a timeout or missing text.
     has_status = figures.status is not None and figures.status >= HTTPStatus.BAD_REQUEST
-    rate = (
-        f"{format_percent(figures.percent)} of checks"
-        if figures.is_repeated
-        else format_count(figures.failures, "check")
-    )
+    share = format_percent(figures.percent) if figures.is_repeated else f"{figures.failures:,}"
     if not condition.subject:
-        return f"{rate} {fail}."
+        return f"{share} of the checks {fail}."
     if has_status:
-        return f"`{condition.subject}` {returns} {figures.status}. {rate} {fail}."
-    return f"{rate} of `{condition.subject}` {fail}."
+        return f"`{condition.subject}` {returns} {figures.status}. {share} of its checks {fail}."
+    return f"{share} of the checks of `{condition.subject}` {fail}."
 
 
 def _describe_edge_failure(condition: Condition, is_current: bool) -> str:
