@@ -3543,6 +3543,7 @@ CREATE TABLE public.communications_notice (
     scope_ids uuid[],
     silence_after timestamp with time zone,
     kind character varying(32) DEFAULT 'other'::character varying NOT NULL,
+    state_text text DEFAULT ''::text NOT NULL,
     CONSTRAINT communications_notice_attempts_check CHECK ((attempts >= 0)),
     CONSTRAINT communications_notice_subscribers_check CHECK ((subscribers >= 0)),
     CONSTRAINT notification_has_a_destination CHECK (((connection_id IS NOT NULL) OR (((way)::text = 'mail'::text) AND (device_id IS NULL) AND (person_id IS NOT NULL)) OR ((device_id IS NOT NULL) AND (person_id IS NOT NULL)))),
@@ -3796,7 +3797,6 @@ CREATE TABLE public.databases_schemasource (
     claimed_until timestamp with time zone,
     is_unreachable boolean DEFAULT false NOT NULL,
     unreachable_since timestamp with time zone,
-    recovered_at timestamp with time zone,
     recent_changes jsonb DEFAULT '[]'::jsonb NOT NULL,
     gate_passed_at timestamp with time zone,
     gate_pass_count smallint DEFAULT 0 NOT NULL,
@@ -4174,16 +4174,11 @@ CREATE TABLE public.detection_environmentresponse (
     decided_at timestamp with time zone,
     problem character varying(30) NOT NULL,
     cause character varying(30) NOT NULL,
-    title text NOT NULL,
-    details text NOT NULL,
     action character varying(30) NOT NULL,
     reason character varying(30) NOT NULL,
-    explanation text NOT NULL,
     run_id uuid,
     start_blocker text NOT NULL,
-    action_note text DEFAULT ''::text NOT NULL,
-    advice character varying(30) DEFAULT ''::character varying NOT NULL,
-    advice_title text DEFAULT ''::text NOT NULL
+    wait_reason text DEFAULT ''::text NOT NULL
 );
 
 CREATE TABLE public.detection_failure (
@@ -4454,6 +4449,20 @@ ALTER TABLE public.guardian_userobjectpermission ALTER COLUMN id ADD GENERATED B
     CACHE 1
 );
 
+CREATE TABLE public.health_condition (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    kind character varying(20) NOT NULL,
+    subject text NOT NULL,
+    live_period_id uuid,
+    since timestamp with time zone NOT NULL,
+    last_seen_at timestamp with time zone NOT NULL,
+    until timestamp with time zone,
+    figures jsonb NOT NULL,
+    CONSTRAINT condition_kind_is_known CHECK (((kind)::text = ANY ((ARRAY['checks'::character varying, 'certificate'::character varying, 'connection'::character varying, 'process'::character varying, 'dependency'::character varying, 'rollout'::character varying, 'verification'::character varying, 'smoke_test'::character varying, 'trigger'::character varying, 'alert'::character varying, 'user_report'::character varying])::text[])))
+);
+
 CREATE TABLE public.health_knownpage (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -4524,6 +4533,9 @@ CREATE TABLE public.incidents_affectedenvironment (
     impact character varying(20) NOT NULL,
     recovered_at timestamp with time zone,
     is_impact_inherited boolean DEFAULT false NOT NULL,
+    affected_at timestamp with time zone,
+    has_breach boolean DEFAULT false NOT NULL,
+    measured_recovery_at timestamp with time zone,
     CONSTRAINT environment_impact_is_valid CHECK (((impact)::text = ANY ((ARRAY[''::character varying, 'degraded'::character varying, 'partial_outage'::character varying, 'major_outage'::character varying])::text[])))
 );
 
@@ -4575,8 +4587,10 @@ CREATE TABLE public.incidents_incident (
     impact_history jsonb DEFAULT '[]'::jsonb NOT NULL,
     via_assistant boolean DEFAULT false NOT NULL,
     fallback_severity character varying(2) DEFAULT ''::character varying NOT NULL,
-    recovery_observations jsonb DEFAULT '{}'::jsonb NOT NULL,
     rto_minutes integer,
+    start_source character varying(10) DEFAULT 'unknown'::character varying NOT NULL,
+    new_failures jsonb DEFAULT '{}'::jsonb NOT NULL,
+    CONSTRAINT incident_start_source_is_valid CHECK (((start_source)::text = ANY ((ARRAY['measured'::character varying, 'stated'::character varying, 'declared'::character varying, 'unknown'::character varying])::text[]))),
     CONSTRAINT incident_state_is_valid CHECK (((state)::text = ANY ((ARRAY['investigating'::character varying, 'identified'::character varying, 'rolling_back'::character varying, 'monitoring'::character varying, 'resolved'::character varying])::text[]))),
     CONSTRAINT incidents_incident_number_check CHECK ((number >= 0)),
     CONSTRAINT incidents_incident_rto_minutes_check CHECK ((rto_minutes >= 0)),
@@ -6060,6 +6074,12 @@ ALTER TABLE ONLY public.guardian_userobjectpermission
 ALTER TABLE ONLY public.guardian_userobjectpermission
     ADD CONSTRAINT guardian_userobjectpermission_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY public.health_condition
+    ADD CONSTRAINT health_condition_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.health_condition
+    ADD CONSTRAINT health_condition_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.health_knownpage
     ADD CONSTRAINT health_knownpage_pkey PRIMARY KEY (id);
 
@@ -6964,6 +6984,8 @@ CREATE INDEX communications_waitingupdate_incident_id_4f261753 ON public.communi
 
 CREATE INDEX comparisons_due ON public.rollbacks_comparison USING btree (next_attempt_at) WHERE (next_attempt_at IS NOT NULL);
 
+CREATE INDEX conditions_by_end ON public.health_condition USING btree (environment_id, until);
+
 CREATE INDEX databases_schemabaseline_candidate_id_fd811260 ON public.databases_schemabaseline USING btree (candidate_id);
 
 CREATE INDEX databases_schemabaseline_environment_id_c6bad85a ON public.databases_schemabaseline USING btree (environment_id);
@@ -7166,6 +7188,10 @@ CREATE INDEX guardian_userobjectpermission_permission_id_71807bfc ON public.guar
 
 CREATE INDEX guardian_userobjectpermission_user_id_d5c1e964 ON public.guardian_userobjectpermission USING btree (user_id);
 
+CREATE INDEX health_condition_environment_id_fd6398f7 ON public.health_condition USING btree (environment_id);
+
+CREATE INDEX health_condition_live_period_id_b64c9e5c ON public.health_condition USING btree (live_period_id);
+
 CREATE INDEX health_knownpage_deployment_id_f5fbb1b8 ON public.health_knownpage USING btree (deployment_id);
 
 CREATE INDEX health_knownpage_environment_id_26dfe951 ON public.health_knownpage USING btree (environment_id);
@@ -7269,6 +7295,8 @@ CREATE UNIQUE INDEX one_notification_per_reason_person_and_channel ON public.com
 CREATE UNIQUE INDEX one_open_approval_request_per_step ON public.approvals_question USING btree (organisation_id, subject_id) WHERE (((state)::text = 'open'::text) AND ((subject_kind)::text = 'step'::text) AND ((kind)::text = ANY ((ARRAY['rollback.step'::character varying, 'hotfix.gate'::character varying])::text[])));
 
 CREATE UNIQUE INDEX one_open_attempt ON public.rollbacks_attempt USING btree (rollback_id) WHERE ((state)::text = ANY ((ARRAY['in_flight'::character varying, 'ambiguous'::character varying])::text[]));
+
+CREATE UNIQUE INDEX one_open_condition_per_subject ON public.health_condition USING btree (organisation_id, environment_id, kind, subject) WHERE (until IS NULL);
 
 CREATE UNIQUE INDEX one_open_drill_per_playbook ON public.drills_drill USING btree (organisation_id, playbook_id) WHERE ((schedule_id IS NULL) AND ((state)::text = ANY ((ARRAY['planned'::character varying, 'under_way'::character varying])::text[])));
 
@@ -8655,6 +8683,15 @@ ALTER TABLE ONLY public.guardian_userobjectpermission
 ALTER TABLE ONLY public.guardian_userobjectpermission
     ADD CONSTRAINT guardian_userobjectp_user_id_d5c1e964_fk_accounts_ FOREIGN KEY (user_id) REFERENCES public.accounts_user(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.health_condition
+    ADD CONSTRAINT health_condition_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
+ALTER TABLE ONLY public.health_condition
+    ADD CONSTRAINT health_condition_live_period_wall FOREIGN KEY (organisation_id, live_period_id) REFERENCES public.deployments_liveperiod(organisation_id, id);
+
+ALTER TABLE ONLY public.health_condition
+    ADD CONSTRAINT health_condition_organisation_id_489fb8f8_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
 ALTER TABLE ONLY public.health_knownpage
     ADD CONSTRAINT health_knownpage_deployment_wall FOREIGN KEY (organisation_id, deployment_id) REFERENCES public.deployments_deployment(organisation_id, id);
 
@@ -9285,6 +9322,8 @@ ALTER TABLE public.drills_drillschedule ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.figures_targets ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.health_condition ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.health_knownpage ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.health_smoketest ENABLE ROW LEVEL SECURITY;
@@ -9504,6 +9543,8 @@ CREATE POLICY organisation_wall ON public.drills_drill USING ((NULLIF(COALESCE((
 CREATE POLICY organisation_wall ON public.drills_drillschedule USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.figures_targets USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.health_condition USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.health_knownpage USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -9834,6 +9875,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('databases', '0004_hosted_databases', now()),
     ('databases', '0005_confirmed_no_database', now()),
     ('databases', '0006_migration_exemptions', now()),
+    ('databases', '0007_outages_are_conditions', now()),
     ('deployments', '0001_initial', now()),
     ('deployments', '0001_tables', now()),
     ('deployments', '0002_freezes', now()),
@@ -9940,6 +9982,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('health', '0012_move_failures', now()),
     ('health', '0013_accepted_pages', now()),
     ('health', '0014_failure_causes', now()),
+    ('health', '0015_conditions', now()),
+    ('health', '0016_open_signal_conditions', now()),
     ('incidents', '0001_initial', now()),
     ('incidents', '0001_tables', now()),
     ('incidents', '0002_promises', now()),
@@ -9966,6 +10010,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('incidents', '0016_retained_assessments', now()),
     ('incidents', '0017_recovery', now()),
     ('incidents', '0018_inherited_impact', now()),
+    ('incidents', '0019_start_source', now()),
+    ('incidents', '0020_recovery_columns', now()),
     ('mfa', '0001_initial', now()),
     ('mfa', '0002_authenticator_timestamps', now()),
     ('mfa', '0003_authenticator_type_uniq', now()),
@@ -9975,6 +10021,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('notifications', '0004_push_apps', now()),
     ('notifications', '0005_kinds_and_quotas', now()),
     ('notifications', '0006_backfill_kinds', now()),
+    ('notifications', '0007_state_text', now()),
     ('paging', '0001_move_models', now()),
     ('paging', '0002_repeats', now()),
     ('paging', '0003_manual_pages', now()),
@@ -10079,6 +10126,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('rollbacks', '0038_response_advice', now()),
     ('rollbacks', '0039_drop_function_wrappers', now()),
     ('rollbacks', '0040_schema_epoch', now()),
+    ('rollbacks', '0041_response_codes', now()),
     ('sessions', '0001_initial', now()),
     ('socialaccount', '0001_initial', now()),
     ('socialaccount', '0002_token_max_lengths', now()),
