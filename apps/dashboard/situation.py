@@ -190,8 +190,9 @@ class Situation:
         if open_runs := [run for run in self.unfinished_runs if not run.is_outdated]:
             return open_runs[0]
         is_mitigated = self.incident.state in (IncidentState.MONITORING, IncidentState.RESOLVED)
-        if self.runs and self.runs[0].is_outdated and self.runs[0].incident_id == self.incident.pk and not is_mitigated:
-            return self.runs[0]  # nothing has replaced it, and its panel offers to update it or propose it again
+        last = self.runs[0] if self.runs and self.runs[0].incident_id == self.incident.pk and not is_mitigated else None
+        if last and last.is_outdated and not last.is_stale_in(last.environment):
+            return last  # nothing has replaced it or its release, and its panel offers to update it
         run = incident_progress.select_latest_run(self.incident, self.runs)
         if run is None or self.incident.resolved_at or not run.group_or_self.approved_at:
             return None

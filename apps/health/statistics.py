@@ -117,11 +117,10 @@ class ErrorCounts:
 
 @dataclass(frozen=True)
 class ErrorComparison:
-    """The outcome for error counts, and which of the two tests found a regression."""
+    """The outcome for error counts, and whether the threshold's test found a regression."""
 
     outcome: Outcome
     exceeds_threshold: bool
-    exceeds_baseline: bool
 
 
 def compare_series(
@@ -207,7 +206,7 @@ def compare_errors(
         outcome = Outcome.NO_REGRESSION
     else:
         outcome = Outcome.INSUFFICIENT_DATA
-    return ErrorComparison(outcome, exceeds_threshold, exceeds_baseline)
+    return ErrorComparison(outcome, exceeds_threshold)
 
 
 def find_error_trend(before: ErrorCounts, after: ErrorCounts) -> Trend:

@@ -43,7 +43,7 @@ class OperationText(NamedTuple):
 ROLLBACK = OperationText("rollback", "We are rolling back a recent change.", "The change has been rolled back.")
 FIX = OperationText("fix", "We are releasing a fix.", "We have released a fix.")
 CONFIGURATION = OperationText("configuration change", "We are reverting a setting.", "We have reverted a setting.")
-OTHER_OPERATION = OperationText("recovery procedure")
+OTHER_OPERATION = OperationText("procedure")
 OPERATIONS = {
     Operation.RESTORE_DATA: OperationText(
         "data restore",

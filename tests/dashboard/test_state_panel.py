@@ -3,10 +3,12 @@
 import pytest
 
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
-from apps.deployments.models import Deployment
+from apps.approvals.models import ApprovalRequest, ApprovalState
+from apps.deployments.models import Deployment, Environment
 from apps.health.models import Condition, ConditionEnding, ConditionKind
 from apps.incidents import lifecycle
 from apps.web.decision_panel import NO_CHANGE, UNKNOWN, Facet
+from tests.db_triggers import triggers_disabled
 from tests.detection.conftest import calm_scenario
 from tests.detection.support.failed_verification import add_person, add_scoped_person
 from tests.health.support.evidence import deploy, record_rounds
@@ -121,3 +123,17 @@ def test_resolving_is_offered_beside_a_successful_run_and_leads_only_after_a_rec
     (link,) = [link for link in page.find(id="state-panel").find_all("a") if link.text == "Resolve incident"]
     assert page.find(id="decision").find(having="data-result")
     assert ("button-primary" in link.attributes["class"]) is has_recovered
+
+
+@pytest.mark.parametrize("is_replaced", [True, False])
+def test_outdated_proposal_leads_the_incident_only_while_its_release_is_live(scenario, is_replaced):
+    run = scenario.propose(ONLY_HOSTING)
+    if is_replaced:
+        Environment.objects.filter(pk=scenario.environment.pk).update(live=scenario.good)
+    else:
+        with triggers_disabled("approvals_question"):
+            ApprovalRequest.objects.filter(pk=run.approval_request_id).update(state=ApprovalState.VOID)
+
+    situation = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).context["situation"]
+
+    assert (situation.current_run, situation.other_runs) == ((None, [run]) if is_replaced else (run, []))

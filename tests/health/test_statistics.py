@@ -153,7 +153,6 @@ def test_early_look_finds_an_outage_and_never_passes():
 
     assert outage.outcome is Outcome.REGRESSION
     assert outage.exceeds_threshold
-    assert not outage.exceeds_baseline
     assert healthy.outcome is Outcome.INSUFFICIENT_DATA
 
 

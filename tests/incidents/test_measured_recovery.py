@@ -149,7 +149,7 @@ def test_alert_alone_is_not_measured(environment):
 )
 def test_trigger_counts_only_if_it_measures_a_breach(environment, is_warning, counts_reports, blind_spot):
     incident = declare_earlier(environment, ago=3600)
-    figures = TriggerFigures("", "5xx", "5xx", "", is_warning=is_warning, counts_reports=counts_reports)
+    figures = TriggerFigures("5xx", "", is_warning=is_warning, counts_reports=counts_reports)
     environment.conditions.create(
         organisation=environment.organisation,
         kind=ConditionKind.TRIGGER,

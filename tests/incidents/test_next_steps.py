@@ -1,7 +1,6 @@
 """The table of next steps, in both directions: no step without evidence, and none missing with it."""
 
 from datetime import timedelta
-from uuid import uuid4
 
 import pytest
 from django.db import connection
@@ -47,14 +46,14 @@ def story(environment, monkeypatch):
 
 
 def open_condition(environment, kind, ago=3000, **figures):
-    release = {"deployment_id": str(environment.live_id), "version": "v2"}
+    release = {"version": "v2"}
     period = get_period_key(get_current_period(environment, seconds_ago(0)))
     defaults = {
         "checks": FAILED_CHECKS,
         "verification": release,
         "rollout": release,
         "smoke_test": release | {"is_regression": True},
-        "trigger": {"watch_id": str(uuid4()), "key": "errors", "name": "Errors", "period": period},
+        "trigger": {"name": "Errors", "period": period},
         "dependency": {"name": "orders"},
     }
     sighting = Sighting("/", seconds_ago(ago), defaults.get(kind, {}) | figures)

@@ -42,8 +42,6 @@ def _find_sighting(watch: Watch, trigger: Trigger) -> Sighting | None:
     period = get_current_period(watch.environment, state.at)
     window_start = state.at - timedelta(minutes=trigger.within_minutes or DEFAULT_WINDOW_MINUTES)
     figures = TriggerFigures(
-        str(watch.pk),
-        key,
         trigger.text or describe_trigger(trigger),
         state.period,
         state.value,

@@ -23,10 +23,8 @@ class VerificationFigures(Figures):
     `error_percents` and `slow` name the paths or connections in which verification found errors or a high latency.
     """
 
-    deployment_id: str
     version: str
     event_id: str = ""
-    is_smoke_test: bool = False
     is_configuration_change: bool = False
     error_percents: Mapping[str, float] = field(default_factory=dict)
     slow: Sequence[str] = ()
@@ -37,7 +35,6 @@ class VerificationFigures(Figures):
 class SmokeTestFigures(Figures):
     """A test that the live release fails. Unless it `is_regression`, the test or something else may be at fault."""
 
-    deployment_id: str
     version: str
     name: str = ""
     is_regression: bool = False
@@ -45,12 +42,8 @@ class SmokeTestFigures(Figures):
 
 @dataclass(frozen=True)
 class RolloutFigures(Figures):
-    """A stuck rollout. It `is_upgrade` if a newer release is failing to replace the live one."""
-
-    deployment_id: str
     version: str
     reason: str = ""
-    is_upgrade: bool = False
 
 
 @dataclass(frozen=True)
@@ -74,8 +67,6 @@ class DependencyFigures(Figures):
 class TriggerFigures(Figures):
     """A met trigger. `period` identifies the release and phase in which it was read."""
 
-    watch_id: str
-    key: str
     name: str
     period: str
     value: float | None = None
@@ -108,7 +99,7 @@ class ReportFigures(Figures):
 def _describe_verification(condition: Condition) -> str:
     figures = VerificationFigures.from_condition(condition)
     if not figures.event_id:
-        return f"{figures.version} failed an earlier verification."
+        return f"{figures.version} went live again after it had failed verification."
     rates = [f"{format_percent(percent)} errors on {name}" for name, percent in figures.error_percents.items()]
     findings = [*rates, *(f"high latency on {name}" for name in figures.slow)]
     if figures.has_broken_assets:

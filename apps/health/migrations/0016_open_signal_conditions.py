@@ -30,8 +30,8 @@ VERIFICATION = f"""
 SELECT e.id, coalesce(failure.id::text, d.id || ':' || round(extract(epoch FROM live.since))),
     coalesce(failure.at, live.since), latest.at, NULL::timestamptz,
     jsonb_build_object(
-        'deployment_id', d.id, 'version', d.version, 'event_id', coalesce(failure.id::text, ''),
-        'is_smoke_test', coalesce(failure.is_smoke_test, false), 'is_configuration_change', d.is_configuration_change
+        'version', d.version, 'event_id', coalesce(failure.id::text, ''),
+        'is_configuration_change', d.is_configuration_change
     )
 FROM deployments_environment e
 JOIN deployments_deployment d ON d.id = e.live_id
@@ -71,7 +71,7 @@ WITH run AS (
 )
 SELECT DISTINCT ON (environment_id, name) environment_id, live_id || ':' || name, greatest(finished_at, live_since),
     finished_at, NULL::timestamptz,
-    jsonb_build_object('deployment_id', live_id, 'version', version, 'name', name, 'is_regression', is_regression)
+    jsonb_build_object('version', version, 'name', name, 'is_regression', is_regression)
 FROM run
 WHERE state = 'failed' AND applies AND NOT EXISTS (
     SELECT FROM run pass
@@ -89,13 +89,9 @@ ORDER BY environment_id, name, is_regression DESC, finished_at DESC
 
 ROLLOUTS = f"""
 SELECT e.id, d.id::text, coalesce(e.waiting_since, stalled.at, now()), now(), NULL::timestamptz,
-    jsonb_build_object(
-        'deployment_id', d.id, 'version', d.version, 'reason', e.stuck_reason,
-        'is_upgrade', coalesce(d.id <> live.id AND d.deployed_at >= live.deployed_at, false)
-    )
+    jsonb_build_object('version', d.version, 'reason', e.stuck_reason)
 FROM deployments_environment e
 JOIN deployments_deployment d ON d.id = e.desired_id
-LEFT JOIN deployments_deployment live ON live.id = e.live_id
 CROSS JOIN LATERAL (SELECT max(at) AS at FROM ({EVENTS}) v WHERE kind = 'deployment.rollout_stalled') stalled
 WHERE e.stuck_reason <> ''
 """

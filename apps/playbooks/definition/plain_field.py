@@ -33,11 +33,6 @@ class PlainField:
     minimum: int = 0
     maximum: int = 0
 
-    @property
-    def is_list(self) -> bool:
-        """True if the field holds a list, whose entries are added and removed individually."""
-        return self.kind in ("texts", "slugs")
-
 
 def line_field(label: str, hint: str = "", *, page: str = "") -> Any:
     return _to_dataclass_field(PlainField("line", "", label, hint, page))

@@ -32,8 +32,7 @@ def record_live_release(environment: Environment, at: datetime) -> None:
 def record_rollout(environment: Environment, at: datetime) -> None:
     sightings = []
     if release := environment.stuck_release:
-        is_upgrade = environment.stuck_upgrade is not None
-        figures = RolloutFigures(str(release.pk), release.version, environment.stuck_reason, is_upgrade)
+        figures = RolloutFigures(release.version, environment.stuck_reason)
         sightings.append(Sighting(str(release.pk), environment.waiting_since or at, asdict(figures)))
     record_conditions(environment, ConditionKind.ROLLOUT, sightings, at)
 

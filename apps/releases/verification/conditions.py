@@ -71,7 +71,7 @@ def _find_failure(live: Deployment) -> Sighting | None:
     failed_at = failures[-1].occurred_at if failures else live_since
     if live.good and any(row.kind == events.MARKED_GOOD.name and row.occurred_at > failed_at for row in history):
         return None
-    figures = VerificationFigures(str(live.pk), live.version, is_configuration_change=live.is_configuration_change)
+    figures = VerificationFigures(live.version, is_configuration_change=live.is_configuration_change)
     if not failures:
         return Sighting(f"{live.pk}:{live_since.timestamp():.0f}", live_since, asdict(figures), seen_at=live_since)
 
@@ -86,7 +86,6 @@ def _find_failure(live: Deployment) -> Sighting | None:
     figures = replace(
         figures,
         event_id=str(first.pk),
-        is_smoke_test=is_smoke_test_failure(first),
         error_percents={_name_series(row): row.error_percent for row in symptoms if row.kind is SymptomKind.ERRORS},
         slow=[_name_series(row) for row in symptoms if row.kind is SymptomKind.LATENCY],
         has_broken_assets=any(row.source == ASSETS_SOURCE for row in symptoms),
@@ -106,7 +105,7 @@ def _iter_failed_tests(live: Deployment) -> Iterator[Sighting]:
     for test in failures:
         failed_at = test.finished_at or test.started_at
         if marked_good_at is None or marked_good_at < failed_at:
-            figures = SmokeTestFigures(str(live.pk), live.version, test.name, test.is_regression)
+            figures = SmokeTestFigures(live.version, test.name, test.is_regression)
             since = max(failed_at, live.environment.live_since or failed_at)
             yield Sighting(f"{live.pk}:{test.name}", since, asdict(figures), seen_at=failed_at)
 

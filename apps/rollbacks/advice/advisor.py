@@ -232,8 +232,7 @@ def _build_rollback_offers(
             )
             run = predict_run(replace(proposal_input, repair_schema=rollback.repairs_schema), cache)
             offer = _build_rollback_offer(playbook, run, past_durations, role_labels)
-            is_advised = choice.schema_conflict is None or choice.schema_conflict.advises(definition)
-            offers.append(replace(offer, rollback=rollback, is_advised=is_advised))
+            offers.append(replace(offer, rollback=rollback))
     return offers
 
 

@@ -35,7 +35,6 @@ class RecoveryOffer:
     """A recovery option as it would run if started now. A rollback has a playbook.
 
     `run_minutes` counts from approval and is None if unknown. `estimate_source` names where that estimate comes from.
-    `is_advised` is False if the default target has a schema conflict, and the offer is not the advised way around it.
     """
 
     strategy: RecoveryStrategy
@@ -55,7 +54,6 @@ class RecoveryOffer:
     rollback: RecommendedRollback | None = None  # the target, and how to select it on the proposal form
     schema_risk: str = ""
     has_unhandled_schema_risk: bool = False
-    is_advised: bool = True
 
     @property
     def reach_label(self) -> str:
@@ -107,7 +105,6 @@ def _sort_key(option: RankedOption) -> tuple[object, ...]:
     return (
         offer.has_unhandled_schema_risk,
         not option.matrix_selected,  # not recommended by the decision matrix
-        not offer.is_advised,
         offer.data_loss == DataLoss.ALWAYS,
         not option.in_time,  # may miss the recovery deadline
         inf if offer.minutes is None else offer.minutes,

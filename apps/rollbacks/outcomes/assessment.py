@@ -69,7 +69,7 @@ class Assessment:
         if self._interval.end - self._interval.start < self._get_required_time(outcome):
             if run.is_target_in_place and not self.is_over:
                 return None
-            return RunOutcome(OutcomeVerdict.UNKNOWN, f"{run.target.version} was live too briefly to tell.", paths)
+            return RunOutcome(OutcomeVerdict.UNKNOWN, "The comparison covers too short a time.", paths)
         if self._serving is None and not outcome.is_worse:
             unknown = RunOutcome(OutcomeVerdict.UNKNOWN, f"{run.target.version} was not seen to start.", paths)
             return unknown if run.finished_at else None

@@ -121,14 +121,6 @@ class SchemaConflict:
         note = "The rollback can run SQL that repairs this before the switch."
         return RecommendedRollback(self.target, risk, note, playbook.slug, repairs_schema=True)
 
-    def advises(self, definition: Definition) -> bool:
-        """Return whether the playbook can carry out the recommended rollback."""
-        recommended = self.recommended
-        if recommended is None:
-            return False
-        is_way_around = recommended in (self.alternative, self.repair)
-        return self.rules_out(definition) if is_way_around else recommended.playbook == definition.slug
-
     def rules_out(self, definition: Definition) -> bool:
         """Return whether the playbook would switch to the target with nothing to resolve the risk."""
         is_handled = not self.earlier_failure and self._assess(definition).may_be_resolved

@@ -76,12 +76,6 @@ class JobVolume:
         )
 
 
-def find_job_volumes(project: Project, state: ProjectState) -> list[JobVolume]:
-    """Return the volumes that the application's jobs fill and a running service reads. Raises JobRejectedError."""
-    finder = JobVolumeFinder(project, state)
-    return [volume for job in finder.list_jobs() for volume in finder.iter_volumes(job)]
-
-
 class StaleVolume(NamedTuple):
     """A volume that may lack the target's files. With `is_compared`, it is known to."""
 

@@ -325,7 +325,7 @@ def test_regression_in_both_releases_is_compared_by_size(run, latency_ms, kind):
     store_rounds(run, 10, 400, HEALTHY, latency_ms=latency_ms)
     failed_at = run.approved_at + timedelta(minutes=6)
     condition = open_condition(run.environment, ConditionKind.VERIFICATION, "", failed_at)
-    condition.figures = {"deployment_id": str(run.target_id), "version": run.target.version}
+    condition.figures = {"version": run.target.version}
     condition.save()
     assert assess_at(run, 400).is_still_worse is (latency_ms == 6000)
     assert effectiveness.find_effectiveness_event(run).kind == kind

@@ -174,7 +174,7 @@ def test_target_that_was_replaced_early_is_described_by_its_figures_alone(scenar
         read_before(run, run.approved_at),
         Interval(run.finished_at, run.approved_at + timedelta(seconds=50)),
     )
-    outcome = RunOutcome(OutcomeVerdict.UNKNOWN, "v2.30.4 was live too briefly to tell.", paths)
+    outcome = RunOutcome(OutcomeVerdict.UNKNOWN, "The comparison covers too short a time.", paths)
     with patch("apps.rollbacks.outcomes.assessment.Assessment.evaluate", return_value=outcome):
         run = assess_at(run, 50)
     assert describe_effectiveness(run) == ["Errors: 50% → 0%."]

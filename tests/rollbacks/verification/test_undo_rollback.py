@@ -429,7 +429,7 @@ def test_undo_is_not_reported_as_a_fix_a_rollback_or_a_failed_change(scenario, r
     undo = scenario.approve(propose_undo(make_worse(run), scenario.rae))
     incident = Incident.objects.get(pk=run.incident_id)
     assert describe_phase(incident) == "We are working to restore the service."
-    assert get_noun([undo]) == "recovery procedure"
+    assert get_noun([undo]) == "procedure"
     assert "Undo approved" in str(build_chart(incident, external=True, run=undo))
 
     scenario.run(undo)
