@@ -25,7 +25,7 @@ DID_NOT_HELP = register_event_kind(
     "rollback.found_ineffective",
     "{reference} did not help. {reason} The releases that it replaced no longer count as rolled back.",
 )
-EFFECT_UNKNOWN = register_event_kind("rollback.left_unassessed", "No verdict on {reference}. {reason}")
+EFFECT_UNKNOWN = register_event_kind("rollback.left_unassessed", "No verdict on {reference}. {reason}", verbose=True)
 PARTLY_HELPED = register_event_kind("rollback.partly_helped", "{reference} helped only in part. {reason}")
 MADE_WORSE = register_event_kind("rollback.outcome_worsened", "{reference} made things worse. {reason}")
 # Only earlier versions recorded these two.

@@ -146,7 +146,7 @@ def test_approved_plan_is_what_runs(scenario, seed):
 
     if case.follow_up == "undo":
         outcome = RunOutcome(OutcomeVerdict.WORSE, "Every page fails.")
-        Rollback.objects.filter(pk=run["id"]).update(stored_outcome=asdict(outcome))
+        Rollback.objects.filter(pk=run["id"]).update(stored_outcome=asdict(outcome), is_being_assessed=True)
     follow_up = team.post(f"/rollbacks/{run['id']}/{case.follow_up}")
     page = team.read_page(follow_up)
     sent_versions = team.execute(follow_up)

@@ -13,7 +13,6 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks import lifecycle as playbooks
-from apps.rollbacks.engine import worker
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -23,6 +22,7 @@ from tests.release_model.clock import Clock
 from tests.release_model.hosts.base import Host, Webhook
 from tests.release_model.journal import Registration
 from tests.release_model.statements import GateQuestion, Row, TimelineEntry
+from tests.support.engine import advance_due
 from tests.support.targets import get_default_target
 
 VERIFICATION_WINDOW = timedelta(minutes=2)
@@ -176,7 +176,7 @@ class Portal:
 
     def _finish(self, run: Rollback) -> Rollback:
         for _ in range(MAX_RUN_TICKS):
-            worker.advance_due()
+            advance_due()
             run.refresh_from_db()
             if run.state not in ("queued", "running", "cancelling"):
                 break

@@ -9,10 +9,10 @@ from apps.deployments.models import Environment, Pin
 from apps.drills.models import Drill
 from apps.drills.unattended import results, starting
 from apps.releases.identity.release_identity import has_same_build
-from apps.rollbacks.engine import worker
 from tests.release_model import team as team_module
 from tests.release_model.portal import MAX_RUN_TICKS, Portal
 from tests.release_model.support.release_tracking import clock, host
+from tests.support.engine import advance_due
 from tests.support.targets import get_default_target
 
 __all__ = ["clock", "host"]
@@ -24,7 +24,7 @@ class StagingPortal(Portal):
     def run_drill(self) -> Drill:
         assert starting.start_due_drills() == 1
         for _ in range(MAX_RUN_TICKS):
-            worker.advance_due()
+            advance_due()
             self.poll()
             results.follow_running_drills()
             if not results.get_running_drills().exists():

@@ -33,7 +33,7 @@ from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["amy", "open_status_page"]
 
-TOTAL_OUTAGE = "Almost all requests are failing"
+TOTAL_OUTAGE = "Almost all of our checks are failing"
 
 
 @pytest.fixture
@@ -77,10 +77,10 @@ def get_home_states(organisation, visibility=FULL_VISIBILITY):
     ("severity", "failures", "state", "sentence"),
     [
         ("P2", 95, "major_outage", TOTAL_OUTAGE),
-        ("P2", 94, "partial_outage", "About 9 in 10 requests are failing"),
-        ("P2", 9, "partial_outage", "About 1 in 11 requests is failing"),
-        ("P2", 8, "degraded", "8.0% of requests are failing"),
-        ("P0", 33, "major_outage", "About 1 in 3 requests is failing"),
+        ("P2", 94, "partial_outage", "About 9 in 10 of our checks are failing"),
+        ("P2", 9, "partial_outage", "About 1 in 11 of our checks is failing"),
+        ("P2", 8, "degraded", "8.0% of our checks are failing"),
+        ("P0", 33, "major_outage", "About 1 in 3 of our checks is failing"),
         ("P1", 0, "partial_outage", ""),
     ],
 )

@@ -21,6 +21,7 @@ from apps.timeline.consumers import HANDLERS, consume_events
 from apps.timeline.models import ChainHead, Event, EventCursor
 from tests.story_model.clock import Clock
 from tests.story_model.next_steps import NextStepWatcher
+from tests.support.engine import advance_due
 
 EventFault = Literal["late", "reordered", "lost"]
 # A handler that only wakes a loop may miss events. The audit log guarantees delivery to all others.
@@ -79,7 +80,7 @@ def load_tasks() -> tuple[list[PeriodicTask], DueQuery]:
     """Return the engine and every task with due conditions. Those without any do housekeeping."""
     tasks = {task.name: task for task in list_periodic_tasks() if task.due_conditions}
     first_tasks = [tasks.pop(name) for name in FIRST_TASKS]
-    engine = PeriodicTask("advance runs", 1, worker.advance_due, (Rollback.objects.active,))
+    engine = PeriodicTask("advance runs", 1, advance_due, (Rollback.objects.active,))
     ordered_tasks = [*first_tasks, *tasks.values(), engine]
     return ordered_tasks, DueQuery([task.due_conditions for task in ordered_tasks])
 

@@ -27,10 +27,10 @@ def format_error_rate(percent: float | None) -> str:
     if percent is None or percent <= 0:
         return ""
     if percent >= MIN_MAJOR_OUTAGE_PERCENT:
-        return "Almost all requests are failing"
+        return "Almost all of our checks are failing"
     if percent > 60:
-        return f"About {round(percent / 10)} in 10 requests are failing"
+        return f"About {round(percent / 10)} in 10 of our checks are failing"
     if percent >= MIN_PARTIAL_OUTAGE_PERCENT:
         requests_per_failure = max(2, round(100 / percent))
-        return f"About 1 in {requests_per_failure} requests is failing"
-    return f"{percent:.1f}% of requests are failing"
+        return f"About 1 in {requests_per_failure} of our checks is failing"
+    return f"{percent:.1f}% of our checks are failing"

@@ -49,12 +49,6 @@ def list_due_run_ids() -> list[UUID]:
     return list(due_runs.order_by("wake_at").values_list("pk", flat=True)[:100])
 
 
-def advance_due() -> int:
-    """Advance all due runs sequentially and return how many were advanced."""
-    lease.release_dead_owners()
-    return sum(loop.advance(rollback_id) for rollback_id in list_due_run_ids())
-
-
 def write_heartbeat() -> None:
     """Record that this process is alive, with its settings fingerprints and its failing periodic tasks."""
     now = database_now()

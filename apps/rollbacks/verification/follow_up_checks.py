@@ -317,8 +317,7 @@ def _update_status(sample: CheckSample, previous: CheckStatus | None, now: datet
         failing_since = now
     allowance = min(sample.grace_period, MAX_START_UP_DURATION)
     if sample.is_unavailable and failing_since and now - failing_since < allowance:
-        text = "The service is unavailable. Checking again, in case a release is being deployed."
-        return CheckStatus(CHECK_MARKS[None], text, now, failing_since)
+        return CheckStatus(CHECK_MARKS[None], "The service was unavailable.", now, failing_since)
     return CheckStatus(CHECK_MARKS[sample.passed], sample.text, now, failing_since)
 
 

@@ -287,14 +287,11 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
     }
 
 
-def _load_recent_changes(rollback: Rollback) -> dict[str, object]:
+def _load_recent_changes(rollback: Rollback) -> list[dict[str, object]]:
     """Return the changes that the plan stores, for `rollbacks/_recent_changes.html`."""
     finding = find_suggestion_finding(rollback.plan.findings)
-    if finding is None:
-        return {}
-    stored = finding["recent_changes"]
-    changes = [{**change, "at": datetime.fromisoformat(change["at"])} for change in stored["changes"]]
-    return {"changes": changes, "unknowns": stored["unknowns"], "is_contrary": finding["level"] != "ok"}
+    changes = finding["recent_changes"]["changes"] if finding else []
+    return [{**change, "at": datetime.fromisoformat(change["at"])} for change in changes]
 
 
 def _build_rto_context(rollback: Rollback) -> dict[str, object]:

@@ -17,7 +17,6 @@ import httpx
 import pytest
 from django.test import Client
 
-from apps.rollbacks.engine import worker
 from tests.acceptance.client import PortalApi
 from tests.acceptance.conftest import DOMAIN, SCOPES_BY_ROLE
 from tests.acceptance.instance import reserve_port
@@ -25,6 +24,7 @@ from tests.acceptance.playbooks import publish_playbook
 from tests.acceptance.world import People, World, WorldOptions
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.db_snapshots import shared_rows
+from tests.support.engine import advance_due
 
 PORT_COUNT = 7  # five providers, a site and a custom endpoint
 POLL_SECONDS, MAX_IDLE_SECONDS = 0.1, 2.0
@@ -48,7 +48,7 @@ class InProcessApi(PortalApi):
     def wait_for_progress(self) -> None:
         # The fake providers converge in real time, so the run's waits cannot be skipped.
         deadline = time.monotonic() + MAX_IDLE_SECONDS
-        while not worker.advance_due() and time.monotonic() < deadline:
+        while not advance_due() and time.monotonic() < deadline:
             time.sleep(POLL_SECONDS)
 
 

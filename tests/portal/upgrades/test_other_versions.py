@@ -24,7 +24,7 @@ pytestmark = pytest.mark.django_db
 
 ORM_STATEMENT = 'SELECT "django_session"."session_key" FROM "django_session"'
 MONITORING_STATEMENT = "SELECT * FROM pg_stat_database"
-LEAF_MIGRATION = max(key for key in list_migration_files() if key.app == "health")  # no other app depends on it
+LEAF_MIGRATION = max(key for key in list_migration_files() if key.app == "webhooks")  # no other app depends on it
 OTHER_NAME = "rollback-portal/0.1.0+000000 7@web-1"
 
 

@@ -19,6 +19,7 @@ from apps.postmortems.facts import load_facts
 from apps.releases.tracking import host_polling
 from apps.rollbacks.api.schemas.plans import RollbackCodeChanges
 from apps.rollbacks.models import Comparison, Rollback
+from apps.rollbacks.outcomes import find_code_changes
 from apps.rollbacks.outcomes.commits.fetching import BACKOFF, fetch_due
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters.github.provider import GitHub
@@ -142,6 +143,12 @@ def test_each_reason_for_missing_commits_is_reported(scenario: Scenario) -> None
         assert f'data-status="{status}"' in get_page(scenario, rollback, "code_changes"), commit
     scenario.environment.connections.filter(role="code").delete()
     assert get_changes(rollback)["status"] == "no_repository"
+
+
+def test_same_build_without_a_commit_has_no_code_changes() -> None:
+    live, target, other = (Deployment(image_digest=f"sha256:{digit * 64}") for digit in "aab")
+
+    assert [find_code_changes(live, row).status for row in (target, other)] == ["same_commit", "unknown_commit"]
 
 
 def test_plan_that_keeps_the_release_has_no_code_changes(scenario: Scenario) -> None:

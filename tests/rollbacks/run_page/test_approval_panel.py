@@ -91,10 +91,10 @@ def test_panel_shows_a_condition_that_began_after_planning(scenario: Scenario) -
     rollback = scenario.propose(ONLY_HOSTING)
     client = sign_in(scenario.ava)
     assert get_panel(scenario.ava, rollback).why == Why(detail="No reason was given.")
-    assert 'data-part="observed"' not in client.get(rollback.get_absolute_url()).text
+    assert "checks fail" not in client.get(rollback.get_absolute_url()).text
 
     record_probe_round(scenario.environment, failures=20)
-    assert 'data-part="observed"' in client.get(rollback.get_absolute_url()).text
+    assert "checks fail" in client.get(rollback.get_absolute_url()).text
 
 
 def test_approver_of_a_fix_sees_the_error_rate_before_the_live_release(scenario: Scenario) -> None:

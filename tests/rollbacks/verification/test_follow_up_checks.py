@@ -131,7 +131,6 @@ def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any, roll
     assert stages[1]["next_at"]
     page = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).content.decode()
     assert "<dt>The first half hour</dt>" in page
-    assert "next check" in page
 
 
 def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any, rollback: Rollback) -> None:

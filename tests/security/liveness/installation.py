@@ -37,6 +37,7 @@ from tests.rollbacks.time_travel import backdate_rows, fast_forward
 from tests.security.liveness.browser import Browser, Page
 from tests.security.liveness.model import ROLES, EmergencyRule, Member, Permission, PlaybookKind, Team
 from tests.support.clients import make_api_client, sign_in
+from tests.support.engine import advance_due
 
 NAMES = ("Robin", "Casey", "Imani", "Jonas", "Mei", "Pavel", "Sofia", "Tariq", "Ulla", "Wes", "Yuki", "Zora")
 APPROVER_ROLES = [role for role, permissions in ROLES.items() if Permission.APPROVE in permissions]
@@ -175,7 +176,7 @@ class Installation:
         """Advance the run until it ends or waits for a user."""
         for _ in range(MAX_WORKER_ROUNDS):
             worker.write_heartbeat()
-            worker.advance_due()
+            advance_due()
             run.refresh_from_db()
             if run.state not in ("queued", "running") or run.steps.filter(approval_request__state="open").exists():
                 return

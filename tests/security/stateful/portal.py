@@ -17,7 +17,6 @@ from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.detection.response.loop import respond_to_due_environments
 from apps.people.scim import tokens as scim_tokens
-from apps.rollbacks.engine import worker
 from apps.rollbacks.engine.due_query import DueQuery
 from tests.accounts.factories import PASSWORD, TokenFactory
 from tests.accounts.support.invite_links import get_emailed_path
@@ -25,6 +24,7 @@ from tests.assistants.support.client import PROTOCOL_HEADERS
 from tests.security.stateful.hosts import Hosts
 from tests.security.stateful.objects import MissingObjectError, Objects
 from tests.security.stateful.operations import JSON
+from tests.support.engine import advance_due
 
 ADMIN_EMAIL, DUPLICATE_EMAIL = "robin@shop.example", "duty@shop.example"
 ACTOR_EMAILS = (ADMIN_EMAIL, DUPLICATE_EMAIL, "robin+ops@shop.example", "night@shop.example")
@@ -130,7 +130,7 @@ class Portal:
                 if is_due:
                     task.function()
             respond_to_due_environments()  # a trigger that was just met has woken it
-            if not worker.advance_due():
+            if not advance_due():
                 return
 
     def _get_secret(self, account: str, is_scim: bool) -> str:

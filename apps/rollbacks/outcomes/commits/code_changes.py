@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Deployment
-from apps.releases.identity import ReleaseIdentity
+from apps.releases.identity import ReleaseIdentity, has_same_build
 from apps.rollbacks.models import Comparison, Rollback
 from apps.rollbacks.outcomes.commits.queue import MAX_PROPOSAL_AGE, get_repository_links, get_sha
 from apps.rollbacks.planning.effects import list_switch_steps
@@ -90,6 +90,8 @@ def find_code_changes(live: Deployment, target: Deployment, *, is_queued: bool =
     live_sha = get_sha(live)
     target_sha = get_sha(target)
     if not live_sha or not target_sha:
+        if live != target and has_same_build(live, target):  # a configuration change may carry no commit
+            return CodeChanges(live, target, ComparisonStatus.SAME_COMMIT)
         versions = " or ".join(dict.fromkeys(row.version for row in (live, target) if not get_sha(row)))
         return CodeChanges(
             live, target, ComparisonStatus.UNKNOWN_COMMIT, error=f"No commit SHA is recorded for {versions}."
