@@ -136,7 +136,7 @@ def _describe_successor(run: Rollback) -> str:
 def _describe_doubt(run: Rollback) -> str:
     """Return what shows that the service is not healthy although its checks pass, or ""."""
     texts = get_recovery_health(run.environment).faults_beyond_error_rate
-    return f"The checks passed, but recovery is not confirmed: {'; '.join(texts)}." if texts else ""
+    return f"The checks passed, but the portal observed at that time: {'; '.join(texts)}." if texts else ""
 
 
 @transaction.atomic

@@ -198,7 +198,7 @@ def test_passing_checks_do_not_confirm_a_service_whose_worker_crashes(scenario: 
     backdate_stages(rollback, 30)
     follow_up_checks.run_due_checks()
     assert rollback.stages.get(position=1).state == "unknown"
-    assert "</strong> worker is crashing" in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
+    assert "at that time: worker is crashing" in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
 
 
 def test_concurrent_workers_write_one_result(scenario: Any, rollback: Rollback) -> None:
