@@ -132,7 +132,7 @@ def _describe_measurements(environment: Environment, health: Health | None) -> S
     if not health.fresh:
         return Status(HealthState.UNKNOWN, "Checks paused")
     if health.is_recovery_unconfirmed:
-        return Status(HealthState.UNKNOWN, "Confirming the recovery", health.text)
+        return Status(HealthState.UNKNOWN, "Waiting for more checks", health.text)
     percent = health.synthetic_error_percent
     reason = "Within thresholds" if percent is None else f"{format_percent(percent)} errors"
     if environment.live and environment.live.verification_state == VerificationState.PENDING:

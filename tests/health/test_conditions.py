@@ -12,6 +12,7 @@ from apps.health.conditions import CheckFigures, describe_condition, is_current,
 from apps.health.models import ProbeRound
 from apps.health.period_boundaries import start_maintenance
 from apps.portal.database.retention import RETENTION_RULES
+from apps.rollbacks.diagnosis import load_reports
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
@@ -66,6 +67,18 @@ def test_recovery_needs_a_clean_minute_and_is_dated_at_its_first_round(environme
     condition = environment.conditions.get()
     assert condition.has_recovered
     assert condition.until == rounds[3].at
+
+
+@pytest.mark.parametrize(
+    ("pattern", "is_ongoing", "ending"),
+    [("xxx.", False, "checks failed."), ("xxx.x", True, "checks fail."), ("xx.xx.", True, "checks fail.")],
+)
+def test_total_failure_is_past_once_a_round_passes(environment, pattern, is_ongoing, ending):
+    record_rounds(environment, pattern)
+
+    (observation,) = load_reports([environment])[environment.pk].observed
+    assert observation.is_ongoing == is_ongoing
+    assert observation.text.endswith(ending)
 
 
 def test_silence_is_no_recovery(environment):

@@ -90,7 +90,7 @@ def test_rollout_and_data_store_follow_the_hosts_report(environment):
     failing = [DependencyStatus("db", "is stopped")]
     environment = report_from_host(environment, moving_to="v2", stuck_reason="It crashes.", dependencies=failing)
     assert describe(environment, "rollout") == ["The rollout of v2 stalled. It crashes."]
-    assert describe(environment, "dependency") == ["The data store “db” is stopped."]
+    assert describe(environment, "dependency") == ["The data store “db” is failing. It is stopped."]
     assert describe(environment, "dependency", minutes=3) == []
     report_from_host(environment, dependencies=[DependencyStatus("db", "")])
     assert [row.has_recovered for row in Condition.objects.all()] == [True, True]
@@ -205,4 +205,4 @@ def test_upgrade_keeps_the_outage_of_a_data_store(environment):
     stores = [{"name": "db", "problem": "is stopped", "failed_at": at}, {"name": "cache", "problem": ""}]
     Environment.objects.update(host_report={"at": at, "dependencies": stores})
     migrate()
-    assert describe(environment, "dependency") == ["The data store “db” is stopped."]
+    assert describe(environment, "dependency") == ["The data store “db” is failing. It is stopped."]

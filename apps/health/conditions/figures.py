@@ -26,6 +26,7 @@ class CheckFigures(Figures):
     requests: int
     failures: int
     is_repeated: bool  # a single failed round is common in a healthy service
+    has_passed_since: bool = False  # every request failed, and then a round passed
 
     @property
     def percent(self) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from operator import attrgetter
 
@@ -99,6 +99,9 @@ class ConditionWriter:
                 later = [row for row in recent if row.at > condition.last_seen_at and row.requests]
                 passed = [row.at for row in later if not row.is_start_up and not row.has_failed(path)]
                 end_condition(condition, min(passed, default=self.latest.at), ConditionEnding.RECOVERED)
+            elif kind == ConditionKind.CHECKS and path in self.latest.paths and not recent[0].has_failed(path):
+                figures = CheckFigures.from_condition(condition)
+                condition.figures = asdict(replace(figures, has_passed_since=figures.failures == figures.requests))
 
     def _get_period(self) -> Period:
         at, live_since = self.latest.at, self.environment.live_since

@@ -122,7 +122,8 @@ def _describe_rollout(condition: Condition) -> str:
 
 def _describe_dependency(condition: Condition) -> str:
     figures = DependencyFigures.from_condition(condition)
-    return f"{capfirst(figures.subject)} {figures.state if condition.is_open else 'was failing'}."
+    state = f"is failing. It {figures.state}" if condition.is_open else "was failing"
+    return f"{capfirst(figures.subject)} {state}."
 
 
 def _describe_trigger(condition: Condition) -> str:

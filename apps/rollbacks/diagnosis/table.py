@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment, RunPurpose
-from apps.health.conditions import SmokeTestFigures, TriggerFigures, describe_condition, is_current
+from apps.health.conditions import CheckFigures, SmokeTestFigures, TriggerFigures, describe_condition, is_current
 from apps.health.models import Condition, ConditionKind
 from apps.incidents.causes import MAX_DETECTION_DELAY
 from apps.incidents.duplicates import get_survivor
@@ -38,7 +38,8 @@ def select_next_step(state: State) -> NextStep | None:
 
 def observe(condition: Condition, state: State) -> Observation:
     """State a condition that has not been seen lately in the past tense, with the time of its last sighting."""
-    is_fresh = is_current(condition, state.environment, state.now)
+    has_passed = condition.kind == ConditionKind.CHECKS and CheckFigures.from_condition(condition).has_passed_since
+    is_fresh = is_current(condition, state.environment, state.now) and not has_passed
     at = condition.since if is_fresh else condition.last_seen_at
     text = describe_condition(condition, is_current=is_fresh)
     is_ongoing = is_fresh and condition.kind not in EVENT_KINDS
