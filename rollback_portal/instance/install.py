@@ -187,7 +187,7 @@ def _is_venv_usable() -> bool:
     """Return True if .venv has a working, recent enough Python. Removing the base interpreter breaks it."""
     if _is_running_in_venv():
         return True
-    version_check = "import sys; sys.exit(sys.version_info < (3, 11))"
+    version_check = "import sys; sys.exit(sys.version_info < (3, 14))"
     try:
         process = subprocess.run([VENV_PYTHON, "-c", version_check], env=_build_clean_env(), capture_output=True)
     except OSError:

@@ -6,8 +6,7 @@ root=$(cd "$script_dir/../.." && pwd -P) || exit 1
 command=$1
 shift
 
-is_supported_version() { "$1" -c 'import sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))' >/dev/null 2>&1; }
-is_recent_enough() { "$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' >/dev/null 2>&1; }
+is_recent_enough() { "$1" -c 'import sys; sys.exit(sys.version_info < (3, 14))' >/dev/null 2>&1; }
 can_create_venv() { "$1" -c 'import ensurepip, venv' >/dev/null 2>&1; }
 
 # Prefer the existing virtual environment: it is the fastest option and does not need the venv module.
@@ -17,18 +16,14 @@ fi
 
 # Prefer the system Python. Version managers build without optimisations, which is about 25% slower.
 case ":$PATH:" in
-    *:/usr/bin:*) system_pythons="/usr/bin/python3.11 /usr/bin/python3.12 /usr/bin/python3.13 /usr/bin/python3.14" ;;
-    *) system_pythons= ;;
+    *:/usr/bin:*) system_python=/usr/bin/python3.14 ;;
+    *) system_python= ;;
 esac
 python_without_venv=
 #: PYTHON [operations]: The interpreter that creates `.venv` in a checkout. Default: The system Python, or another
 #: suitable one.
-for candidate in ${PYTHON:-} $system_pythons python3.11 python3.12 python3.13 python3.14 python3; do
-    if [ "$candidate" = "${PYTHON:-}" ]; then
-        is_recent_enough "$candidate" || continue  # a newer version can work if a C compiler is installed
-    else
-        is_supported_version "$candidate" || continue
-    fi
+for candidate in ${PYTHON:-} $system_python python3.14 python3 python3.15; do  # after 3.14, ruamel.yaml.clib has no wheel
+    is_recent_enough "$candidate" || continue
     if can_create_venv "$candidate"; then
         exec "$candidate" "$script_dir/install.py" "$command" "$@"
     fi
@@ -39,6 +34,6 @@ if [ -n "$python_without_venv" ]; then
     echo "bin/$command: $python_without_venv cannot create virtual environments. Nothing was changed. On Debian or Ubuntu, run \"apt-get install python3-venv\" as root and try again." >&2
 else
     python_version=$(python3 --version 2>/dev/null) || python_version="none"
-    echo "bin/$command requires Python 3.11 to 3.14 (found: ${python_version:-none}). Nothing was changed. Install one of these versions or set PYTHON to its path, then try again." >&2
+    echo "bin/$command requires Python 3.14 or later (found: ${python_version:-none}). Nothing was changed. Install it or set PYTHON to its path, then try again." >&2
 fi
 exit 1
