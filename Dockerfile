@@ -2,7 +2,7 @@
 #
 # To publish the image, add your registry and the Git revision:
 #   docker build --tag REGISTRY/rollback-portal:0.12.0 --label org.opencontainers.image.revision=$(git rev-parse HEAD) .
-ARG PYTHON=python:3.11-slim
+ARG PYTHON=python:3.14-slim
 
 FROM ${PYTHON} AS packages
 COPY locks/requirements.lock /tmp/requirements.lock
@@ -28,7 +28,7 @@ RUN python -m pip --python /opt/venv uninstall --yes py-rattler
 FROM ${PYTHON}
 LABEL org.opencontainers.image.title="Rollback Portal" \
       org.opencontainers.image.version="0.12.0"
-RUN python -m pip uninstall --yes --root-user-action=ignore setuptools wheel pip \
+RUN python -m pip uninstall --yes --root-user-action=ignore pip \
     && groupadd --gid 10001 portal \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin portal \
     && install --directory --owner=10001 --group=10001 --mode=0700 /data

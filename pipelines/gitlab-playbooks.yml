@@ -11,7 +11,7 @@
 #   PORTAL_REASON       why new warnings are acceptable when publishing, as CODE=TEXT or TEXT
 #   PORTAL_ALLOW_HTTP   true allows a plain HTTP PORTAL_URL on a network that you trust, such as inside a cluster
 .portal-playbooks:
-  image: python:3.13-alpine
+  image: python:3.15-alpine
   before_script:
     - |
       secure_url='^(https://|http://(localhost|127(\.[0-9]+){3}|\[::1\])(:[0-9]+)?(/|$))'

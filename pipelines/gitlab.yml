@@ -21,7 +21,7 @@
 #                       failure, a timeout or HTTP 502 to 504, and .portal-smoke-test run unreported; default: fail
 #   PORTAL_ALLOW_HTTP   true allows a plain HTTP PORTAL_URL on a network that you trust, such as inside a cluster
 .portal:
-  image: python:3.13-alpine
+  image: python:3.15-alpine
   before_script:
     - |
       secure_url='^(https://|http://(localhost|127(\.[0-9]+){3}|\[::1\])(:[0-9]+)?(/|$))'

@@ -107,7 +107,7 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/runners/docker/", engine=PODMAN),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
-    ExtendedGroup("tests/instance/test_python_versions.py"),
+    ExtendedGroup("tests/instance/test_python_versions.py", ("test_cli_and_runner",)),
     # One scenario for every host or playbook.
     ExtendedGroup(
         "tests/release_model/",

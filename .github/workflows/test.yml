@@ -28,7 +28,7 @@ jobs:
       - uses: actions/setup-python@v6
         id: python
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: ${{ matrix.command }}
         env:
           # The scripts would otherwise prefer the system's Python.

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Literal
-
-from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
+from typing import TYPE_CHECKING, Literal, TypedDict
 
 from apps.rollbacks.states import RollbackState
 from rollback_portal.sdk.results import FIXABLE_CATEGORIES, ErrorCategory

@@ -23,7 +23,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: runner
-          image: python:3.13-slim
+          image: python:3.15-slim
           command: [python3, /etc/rollback-portal/runner.pyz, run, --state-dir, /data/state]
           envFrom:
             - secretRef: {name: rollback-portal-runner}

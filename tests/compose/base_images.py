@@ -21,8 +21,8 @@ from tests.compose.shell import require_binaries, run
 STAGES = ("python", "postgres", "valkey", "caddy")  # of stand_ins/Dockerfile
 DEBOOTSTRAP_ARGUMENTS = (
     "--variant=minbase",
-    "--include=python3,python3-venv,python3-pip,python3-setuptools,ca-certificates",
-    "bookworm",  # has Python 3.11, like the Dockerfile's base image
+    "--include=ca-certificates",
+    "bookworm",
 )
 CACHE_DIR = ROOT / ".data-compose"
 
@@ -38,6 +38,7 @@ def build_stand_ins(project: str) -> Iterator[dict[str, str]]:
             shutil.copyfile(debian_archive, context / "debian.tar")
             shutil.copyfile(ssl.get_default_verify_paths().cafile or certifi.where(), context / "ca-certificates.crt")
             run([*INSTALL_COMMAND, RUNTIME_LOCK, context / "programs", "/opt/programs"])
+            run([*INSTALL_COMMAND, ROOT / "locks/programs-python314.lock", context / "python", "/usr/local"])
             for stage, tag in tags.items():
                 run(["docker", "build", "--target", stage, "--tag", tag, context])
                 cleanup.callback(run, ["docker", "image", "rm", tag])

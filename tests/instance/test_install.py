@@ -33,7 +33,7 @@ def clone(tmp_path: Path) -> Path:
 def fake_python_env(folder: Path, **scripts: str) -> dict[str, str]:
     """Return an environment whose only Pythons are these shell scripts.
 
-    The keyword `python3_11` creates `python3.11`.
+    The keyword `python3_14` creates `python3.14`.
     """
     folder.mkdir()
     for name, text in scripts.items():
@@ -54,7 +54,7 @@ def test_missing_python_gives_clear_error(clone: Path, tmp_path: Path) -> None:
     result = run_demo(clone, fake_python_env(tmp_path / "path"))
     assert result.returncode == 1
     assert result.stderr == (
-        "bin/demo requires Python 3.11 to 3.14 (found: none). Nothing was changed. Install one of these versions or "
+        "bin/demo requires Python 3.14 or later (found: none). Nothing was changed. Install it or "
         "set PYTHON to its path, then try again.\n"
     )
 
@@ -73,15 +73,10 @@ def fake_python(minor: int) -> str:
     return f'case "$2" in *version_info*) {version_check} ;; *) echo "Python 3.{minor}.0" ;; esac'
 
 
-def test_python_that_is_too_new_is_used_only_if_selected_or_installed(clone: Path, tmp_path: Path) -> None:
-    env = fake_python_env(tmp_path / "path", python3=fake_python(15))
-    result = run_demo(clone, env)
-    assert result.returncode == 1
-    assert "3.11 to 3.14 (found: Python 3.15.0)" in result.stderr
-    assert run_demo(clone, env | {"PYTHON": "python3"}).stdout == "Python 3.15.0\n"
+def test_outdated_virtual_environment_is_not_used(clone: Path, tmp_path: Path) -> None:
     (clone / ".venv").mkdir()
-    fake_python_env(clone / ".venv" / "bin", python=fake_python(15))
-    assert run_demo(clone, env).stdout == "Python 3.15.0\n"
+    fake_python_env(clone / ".venv" / "bin", python=fake_python(13))
+    assert run_demo(clone, fake_python_env(tmp_path / "path", python3=fake_python(15))).stdout == "Python 3.15.0\n"
 
 
 def test_newest_supported_python_is_preferred_to_a_newer_default(clone: Path, tmp_path: Path) -> None:
@@ -91,9 +86,9 @@ def test_newest_supported_python_is_preferred_to_a_newer_default(clone: Path, tm
 
 def test_python_without_venv_error_names_package_to_install(clone: Path, tmp_path: Path) -> None:
     python_without_venv = 'case "$2" in *ensurepip*) exit 1 ;; *) exit 0 ;; esac'
-    result = run_demo(clone, fake_python_env(tmp_path / "path", python3_11=python_without_venv))
+    result = run_demo(clone, fake_python_env(tmp_path / "path", python3_14=python_without_venv))
     assert result.returncode == 1
-    assert "python3.11 cannot create virtual environments. Nothing was changed." in result.stderr
+    assert "python3.14 cannot create virtual environments. Nothing was changed." in result.stderr
     assert 'run "apt-get install python3-venv" as root' in result.stderr
     assert not (clone / ".venv").exists()
 
@@ -103,7 +98,7 @@ def test_first_suitable_python_runs_installer(clone: Path, tmp_path: Path) -> No
     working_python = 'case "$1" in -c) exit 0 ;; *) printf "%s|" "$@" ;; esac'
     link = tmp_path / "demo link"
     link.symlink_to(clone / "bin" / "demo")
-    env = fake_python_env(tmp_path / "path", python3_11="exit 1", python3_12=working_python)
+    env = fake_python_env(tmp_path / "path", python3_14="exit 1", python3=working_python)
     result = subprocess.run([str(link), "--data-dir", "a b"], env=env, capture_output=True, text=True, cwd="/")
     script = clone / "rollback_portal" / "instance" / "install.py"
     assert result.stdout == f"{script}|demo|--data-dir|a b|"

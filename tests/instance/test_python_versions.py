@@ -1,14 +1,14 @@
-"""The wheel installs and starts on the oldest and the newest supported Python."""
+"""The wheel, the CLI and the runner work on the oldest Python that each supports."""
 
 import re
 import subprocess
 import sys
-import tomllib
 from urllib.parse import urljoin
 
 import httpx
 import pytest
 
+from apps.portal.views.client_zipapp import build_archive
 from rollback_portal.instance.binaries import ensure_installed
 from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.privileges import DatabaseUser
@@ -17,8 +17,14 @@ from tests.acceptance.instance import START_TIMEOUT_SECONDS
 from tests.free_ports import find_free_port
 from tests.instance.support.wheel import build_wheel, install_wheel, running_launcher
 
-CLASSIFIERS = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["classifiers"]
-OLDEST_PYTHON, *_, NEWEST_PYTHON = re.findall(r"Python :: (3\.\d+)", "\n".join(CLASSIFIERS))
+IMPORT_ALL_SCRIPT = """
+import importlib, pkgutil, sys
+sys.path.insert(0, sys.argv[1])
+package = importlib.import_module(f"rollback_portal.{sys.argv[2]}")
+for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
+    if not module.name.endswith("__main__"):
+        importlib.import_module(module.name)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -26,7 +32,7 @@ def wheel(tmp_path_factory):
     return build_wheel(tmp_path_factory.mktemp("dist"))
 
 
-@pytest.fixture(params=[OLDEST_PYTHON, NEWEST_PYTHON])
+@pytest.fixture
 def python(request, tmp_path, monkeypatch):
     """An interpreter from conda-forge. Each version has its own lock file."""
     lock = ROOT / f"locks/programs-python{request.param.replace('.', '')}.lock"
@@ -40,6 +46,18 @@ def python(request, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("python", ["3.11"], indirect=True)
+def test_cli_and_runner_import_every_module(python, tmp_path):
+    for subpackage in ("client", "runner"):
+        archive = tmp_path / f"{subpackage}.pyz"
+        archive.write_bytes(build_archive(subpackage))
+        subprocess.run([python, "-I", "-c", IMPORT_ALL_SCRIPT, archive, subpackage], check=True)
+        result = subprocess.run([python, "-I", archive, "--help"], check=True, capture_output=True, text=True)
+        assert "usage:" in result.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("python", ["3.14"], indirect=True)
 def test_installed_wheel_starts_and_serves_the_setup_page(python, wheel, tmp_path, data_dir, clean_env):
     venv = tmp_path / "venv"
     subprocess.run([python, "-m", "venv", "--without-pip", venv], check=True)

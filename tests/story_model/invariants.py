@@ -181,10 +181,10 @@ def check_upgrade_repeats_no_message(world: World) -> None:
     if not model.upgraded_at or max(model.live_since, model.changed_at) >= model.upgraded_at:
         return
     reports = [email for email in world.state.emails if _reports_failure(email) and _is_limited(email)]
-    told = {email.person for email in reports if to_story_time(email.delivered_at) <= model.upgraded_at}
-    assert told, "The story must report its failure before the upgrade."
+    recipients = {email.person for email in reports if to_story_time(email.delivered_at) <= model.upgraded_at}
+    assert recipients, "The story must report its failure before the upgrade."
     later_emails = [email for email in world.state.emails if to_story_time(email.delivered_at) > model.upgraded_at]
-    subjects = [email.subject for email in later_emails if email.person in told and _is_limited(email)]
+    subjects = [email.subject for email in later_emails if email.person in recipients and _is_limited(email)]
     assert not subjects, f"The upgrade caused more messages: {subjects}"
 
 

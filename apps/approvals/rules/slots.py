@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping, Sequence
-
-from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
+from typing import TypedDict
 
 from rollback_portal.text import join_names
 

@@ -87,7 +87,8 @@ def get_visible_events(incident_id: UUID, audience: str) -> EventQuerySet:
 
     if duplicates := list_duplicates(incident_id, visibility):
         reference_cases = [When(incident=duplicate, then=Value(duplicate.reference)) for duplicate in duplicates]
-        events = Event.objects.filter(incident__in=[incident_id, *duplicates], seq__isnull=False).order_by("seq")
+        incident_ids = [incident_id, *(duplicate.pk for duplicate in duplicates)]
+        events = Event.objects.filter(incident__in=incident_ids, seq__isnull=False).order_by("seq")
         events = events.annotate(merged_from=Case(*reference_cases))
     return filter_events(events, visibility)
 

@@ -7,7 +7,6 @@ needs no database connection, and no worker exits while Postgres is unreachable.
 from __future__ import annotations
 
 import contextlib
-import gc
 import logging
 import os
 import sys
@@ -88,13 +87,7 @@ def _is_database_reachable() -> bool:
 
 
 def _format_thread_stacks() -> str:
-    # Python 3.11 can deadlock if a garbage collection starts inside _current_frames().
-    was_enabled = gc.isenabled()
-    gc.disable()
     frames = sys._current_frames()
-    if was_enabled:
-        gc.enable()
-
     sections = []
     for thread in threading.enumerate():
         if thread.ident in frames:

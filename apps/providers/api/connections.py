@@ -178,7 +178,8 @@ def create_connection(request: Request, body: NewConnection) -> Status[Connectio
     """Requires the `admin` scope and permission to manage connections. Does not call the provider."""
     rest_api.require_scope(request, rest_api.ADMIN)
     actor = rest_api.get_actor(request)
-    fields = body.model_dump() | {"settings": setting_names.to_stored_names(body.provider, body.settings)}
+    fields = body.model_dump()
+    fields["settings"] = setting_names.to_stored_names(body.provider, body.settings)
     with setting_names.translate_error_fields(body.provider):
         connection = lifecycle.add_connection(request.organisation, by=actor, **fields)
     return Status(201, ConnectionResponse.from_model(connection))

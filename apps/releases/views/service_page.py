@@ -154,14 +154,14 @@ def build_environment_panels(
     next_windows = {window.environment_id: window for window in upcoming_windows}
     reservations = get_active_reservations(environments, now)
     page_changes = get_current_changes(environments)
-    shown = [environment for environment in environments if release_visibility.includes(get_scope(environment))]
-    targets = group_targets(shown, release_visibility)
+    visible_environments = [row for row in environments if release_visibility.includes(get_scope(row))]
+    targets = group_targets(visible_environments, release_visibility)
 
     panels = []
     for environment in environments:
         own_freezes = [freeze for freeze in freezes if freeze.covers(environment)]
         panel = EnvironmentPanel(environment, own_freezes, get_live_status(environment))
-        if environment in shown:
+        if environment in visible_environments:
             panel = replace(
                 panel,
                 shows_releases=True,

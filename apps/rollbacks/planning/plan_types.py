@@ -8,9 +8,7 @@ They also describe plans in the OpenAPI document.
 from __future__ import annotations
 
 import json
-from typing import NotRequired, cast
-
-from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
+from typing import NotRequired, TypedDict, cast
 
 from apps.approvals.rules import ApprovalTerms
 from apps.deployments.models import RunPurpose

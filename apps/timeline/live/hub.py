@@ -217,7 +217,6 @@ class Hub:
         while True:
             until_refresh = max(0.0, self.refreshed_at + REFRESH_SECONDS - time.monotonic())
             with contextlib.suppress(TimeoutError):
-                # On Python 3.11, `wait_for` drops a cancellation that coincides with a wake-up, which blocks shutdown.
                 async with asyncio.timeout(min(FALLBACK_POLL_SECONDS, until_refresh)):
                     await self.wakeup.wait()
             self.wakeup.clear()

@@ -31,6 +31,12 @@ django.setup()
 connection.settings_dict["ENGINE"] = "django.db.backends.dummy"
 call_command("makemigrations", check_changes=True, dry_run=True)
 """
+# `manage.py check` would ask the database for its version.
+DEPLOYMENT_SCRIPT = """
+import django.core.management
+django.setup()
+django.core.management.call_command("check", deploy=True, fail_level="WARNING", databases=[])
+"""
 PRODUCTION_ENV = {"BASE_URL": "https://portal.example", "ALLOWED_HOSTS": "portal.example"}
 
 
@@ -52,7 +58,7 @@ CHECKS = (
     Check("workflows", "-m tests.conventions.workflows"),
     Check("import contracts", "-c 'from importlinter.cli import lint_imports_command as run; run()'"),
     Check("missing migrations", f"-c {shlex.quote(MISSING_MIGRATIONS_SCRIPT)}"),
-    Check("deployment settings", "manage.py check --deploy --fail-level WARNING", PRODUCTION_ENV),
+    Check("deployment settings", f"-c {shlex.quote(DEPLOYMENT_SCRIPT)}", PRODUCTION_ENV),
     Check("documentation", "-m mkdocs build --strict"),
 )
 

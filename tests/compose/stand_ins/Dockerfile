@@ -8,7 +8,8 @@ ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     LANG=C.UTF-8
 
 FROM debian AS python
-RUN ln --symbolic python3 /usr/bin/python && rm /usr/lib/python3.11/EXTERNALLY-MANAGED
+COPY python /usr/local
+RUN python -m ensurepip
 ENV PIP_CERT=/etc/ssl/certs/ca-certificates.crt
 
 FROM debian AS servers

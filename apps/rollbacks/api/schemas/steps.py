@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import NotRequired, Self, cast
+from typing import NotRequired, Self, TypedDict, cast
 from uuid import UUID
 
 from pydantic import Field
-from typing_extensions import TypedDict
 
 from apps.providers.api import RunnerJobResponse
 from apps.providers.runners import JobSummary

@@ -60,7 +60,7 @@ def build_two_way_patch(earlier: Sequence[Resource], target: Resource) -> Resour
             continue
         value = target.get(name)
         if isinstance(value, dict):
-            mappings = [mapping[name] if isinstance(mapping.get(name), dict) else {} for mapping in earlier]
+            mappings: list[Resource] = [row[name] if isinstance(row.get(name), dict) else {} for row in earlier]
             value = build_two_way_patch(mappings, value)
         patch[name] = value
     return patch

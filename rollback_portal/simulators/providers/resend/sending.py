@@ -179,7 +179,7 @@ def _require_daily_quota(world: World, slug: str, emails: Sequence[object]) -> N
     if not quota:  # unlimited
         return
     window_start = world.now() - 24 * 3600
-    recent_emails = [
+    recent_emails: list[dict[str, Any]] = [
         record["sent"]  # the payload as the client submitted it
         for record in world.state("resend")["mails"].values()
         if record["team"] == slug and record["at"] > window_start
