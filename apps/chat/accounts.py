@@ -63,7 +63,7 @@ def parse_link_token(signed_token: str, organisation_id: UUID) -> LinkToken:
     """Verify and decode a signed link token. Raises InvalidInputError with advice for the user."""
     try:
         connection_id, team, account, name, nonce = SIGNER.unsign_object(signed_token, max_age=TOKEN_TTL)
-    except (signing.BadSignature, ValueError):
+    except signing.BadSignature, ValueError:
         raise InvalidInputError(TOKEN_EXPIRED_MESSAGE, field="ticket") from None
     connection = Connection.objects.filter(pk=connection_id, organisation_id=organisation_id).first()
     if connection is None:
@@ -80,7 +80,7 @@ def fetch_profile(token: LinkToken) -> Profile | None:
     try:
         config = load_config(token.connection)
         return provider.get_profile(config, token.account)
-    except (ProviderError, DecryptionError, EncryptionKeysError):
+    except ProviderError, DecryptionError, EncryptionKeysError:
         return None
 
 

@@ -108,7 +108,7 @@ def get_submitted_incident(person: Person, incident_id: str) -> Incident:
     """Return the visible incident that a form names. Raises InvalidInputError, or IncidentMergedError."""
     try:
         incident = Incident.objects.visible_to(person).with_related().get(pk=UUID(incident_id))
-    except (ValueError, Incident.DoesNotExist):
+    except ValueError, Incident.DoesNotExist:
         raise InvalidInputError("Incident not found.", field="incident") from None
     raise_if_merged(incident, person)
     return incident

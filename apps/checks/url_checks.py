@@ -332,7 +332,7 @@ def _check_status(probe: ProbeResult, expected: int | str | None) -> Reading:
 def _check_json(response: http_client.Response, expected: object) -> Reading:
     try:
         payload = json.loads(response.body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return "failed", "did not return JSON"
     expected_text = json.dumps(expected, ensure_ascii=False)[:MAX_EXCERPT_LENGTH]
     return _build_reading(

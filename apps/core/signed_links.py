@@ -18,5 +18,5 @@ def unsign_id(token: str, salt: str) -> UUID | None:
     try:
         unpadded_id = Signer(salt=salt, sep=".").unsign(token)
         return UUID(bytes=urlsafe_b64decode(unpadded_id + "=="))
-    except (BadSignature, ValueError):
+    except BadSignature, ValueError:
         return None

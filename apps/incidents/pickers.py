@@ -88,7 +88,7 @@ def _build_responder_picker(person: Person, incident_id: str, permission: str) -
     incidents = filter_by_visibility(Incident.objects.visible_to(person), get_internal_visibility(person))
     try:
         scope = get_scope(incidents.only("service", "environment").get(pk=UUID(incident_id)))
-    except (ValueError, Incident.DoesNotExist):
+    except ValueError, Incident.DoesNotExist:
         return PeoplePicker(Person.objects.none(), person)
     people = get_people_with_permissions(person.organisation_id, scope, SEE, SEE_INTERNAL, permission)
     return PeoplePicker(people, person)

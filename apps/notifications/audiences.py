@@ -97,7 +97,7 @@ def _list_channel_keys(connection: Connection, channel: str) -> set[str]:
     provider = get_chat_provider(connection)
     try:
         access = load_offline_config(connection)
-    except (DecryptionError, EncryptionKeysError):  # its settings may still identify the channel
+    except DecryptionError, EncryptionKeysError:  # its settings may still identify the channel
         access = build_config(connection, {})
 
     if not isinstance(provider, SupportsChannelIdentity):

@@ -41,7 +41,7 @@ def _acknowledge(connection: Connection, interaction: ChatInteraction) -> str:
         return f"The page was not acknowledged because this chat account is not linked. Link your account: {url}"
     try:
         page = Page.objects.get(pk=interaction.value, organisation_id=connection.organisation_id)
-    except (Page.DoesNotExist, ValidationError):
+    except Page.DoesNotExist, ValidationError:
         return "This page does not exist. Nothing was changed."
     try:
         may_proceed_under_mfa_policy(person).raise_if_denied()

@@ -43,5 +43,5 @@ def get_linked_notification(token: str) -> Notification:
     valid = Notification.objects.filter(page__isnull=False, person__active=True, created_at__gt=Now() - LINK_LIFETIME)
     try:
         return valid.get(pk=UUID(LINK_SIGNER.unsign(token)))
-    except (BadSignature, Notification.DoesNotExist):
+    except BadSignature, Notification.DoesNotExist:
         raise NotFoundError(INVALID_LINK_MESSAGE) from None

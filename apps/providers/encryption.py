@@ -35,7 +35,7 @@ def decrypt(token: str, context: str) -> Any:
     """Decrypt a token that was encrypted for `context`. Raises DecryptionError or EncryptionKeysError."""
     try:
         envelope = json.loads(_get_key_ring().decrypt(token.encode()))
-    except (InvalidToken, ValueError):
+    except InvalidToken, ValueError:
         raise DecryptionError(
             "Could not decrypt the stored credentials with any key in ENCRYPTION_KEYS. Restore the old key "
             "or re-enter the credentials."

@@ -30,7 +30,7 @@ def advance_rollback(rollback_id: str) -> None:
     """
     try:
         run_id = UUID(rollback_id)
-    except (ValueError, AttributeError, TypeError):
+    except ValueError, AttributeError, TypeError:
         logger.warning("Ignoring advance_rollback task with an invalid rollback ID.")
         return
     if worker.is_database_verified():  # if not, the polling loop picks the rollback up later

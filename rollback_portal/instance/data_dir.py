@@ -157,7 +157,7 @@ class DataDir:
         """Return the lock holder's `command` or `pid`, or an empty string if it was not recorded."""
         try:
             return str(json.loads(self.lock.read_text())[field_name])
-        except (OSError, ValueError, KeyError):
+        except OSError, ValueError, KeyError:
             return ""
 
 

@@ -50,7 +50,7 @@ def load_listen_address(path: Path) -> ListenAddress:
     """Return the saved listen address, or the default if there is none."""
     try:
         return parse_stored(ListenAddress, json.loads(path.read_text()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return ListenAddress("127.0.0.1", 8000, "up")
 
 

@@ -162,7 +162,7 @@ def is_satisfied(lock: str) -> bool:
     """Return True if .venv satisfies `lock`. The development lock is a superset of the runtime lock."""
     try:
         installed_digests = json.loads(INSTALLED_FILE.read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     sufficient_locks = {lock, DEVELOPMENT_LOCK}
     is_installed = any(installed_digests.get(name) == _hash_lock_file(name) for name in sufficient_locks)

@@ -87,7 +87,7 @@ def _read_pid(path: Path) -> int | None:
         pid = int(pid_text)
         is_same_process = processes.get_start_token(pid) == start_token
         return pid if is_same_process else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

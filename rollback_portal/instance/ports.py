@@ -41,7 +41,7 @@ def choose_simulator_port(port_file: Path, web_port: int) -> int:
         previous_port = int(port_file.read_text())
         if _is_free(previous_port):
             return previous_port
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pass  # first start
 
     # The range is divided into blocks of ports. The web port selects the first block to try, to spread instances out.

@@ -39,7 +39,7 @@ def is_up_to_date(state_file: Path, fingerprint: str) -> bool:
     """Return True if `state_file` holds this fingerprint."""
     try:
         return bool(json.loads(state_file.read_text())["fingerprint"] == fingerprint)
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         return False
 
 

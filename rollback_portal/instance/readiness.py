@@ -31,7 +31,7 @@ def list_blockers(listen_address: ListenAddress) -> list[str]:
 def _parse_blockers(body: bytes) -> list[str]:
     try:
         return list(json.loads(body)["blockers"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ["invalid_response"]
 
 
@@ -41,7 +41,7 @@ def describe_status(listen_address: ListenAddress) -> str:
     try:
         checks = json.loads(body)
         return ", ".join(f"{name}: {value}" for name, value in checks.items())
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return f"returned {status}" if status else "no response"
 
 
@@ -53,7 +53,7 @@ def _get_readyz(listen_address: ListenAddress) -> tuple[int, bytes]:
         connection.request("GET", "/readyz?for=launcher", headers={"Host": f"localhost:{listen_address.port}"})
         response = connection.getresponse()
         return response.status, response.read()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return 0, b""
     finally:
         connection.close()

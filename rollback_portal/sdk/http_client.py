@@ -208,7 +208,7 @@ class Response:
         """The `Date` header, to compare with the server's timestamps without clock skew. Defaults to the local time."""
         try:
             sent_at = parsedate_to_datetime(self.headers.get("date", ""))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return datetime.now(UTC)
         return parse_timestamp(sent_at, default_zone=UTC) or datetime.now(UTC)
 
@@ -216,7 +216,7 @@ class Response:
         """Return the parsed body. Raises InvalidResponseError."""
         try:
             return json.loads(self.body)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             media_type, _, _ = self.headers.get("content-type", "").partition(";")
             content_type = media_type or "no content type"
             raise InvalidResponseError(f"{self.name} returned {self.status} with a non-JSON body ({content_type}).")
@@ -409,7 +409,7 @@ def _build_httpx_request(request: Request) -> httpx.Request:
             content=request.body,
             extensions={"timeout": timeouts},
         )
-    except (httpx.InvalidURL, ValueError):
+    except httpx.InvalidURL, ValueError:
         raise MisconfiguredError(f"The URL for {request.name} is invalid. The request was not sent.")
 
 

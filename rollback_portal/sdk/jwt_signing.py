@@ -17,7 +17,7 @@ def load_rsa_key(text: str) -> RSAPrivateKey | None:
     try:
         pem = text.encode() if text.startswith("-----") else base64.b64decode(text, validate=True)
         key = load_pem_private_key(pem, password=None)
-    except (binascii.Error, ValueError, TypeError, UnsupportedAlgorithm):
+    except binascii.Error, ValueError, TypeError, UnsupportedAlgorithm:
         return None  # error details could leak key material
     return key if isinstance(key, RSAPrivateKey) else None
 

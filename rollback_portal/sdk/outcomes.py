@@ -68,7 +68,7 @@ def _parse_retry_after(text: str, now: float) -> float | None:
         return float(text)
     try:
         return parsedate_to_datetime(text).timestamp() - now
-    except (ValueError, TypeError, OverflowError):
+    except ValueError, TypeError, OverflowError:
         return None
 
 

@@ -192,7 +192,7 @@ class SvixScheme(WebhookScheme):
         timestamp = headers.get("svix-timestamp", "")
         try:
             key = base64.b64decode(secret.removeprefix("whsec_"), validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             key = b""  # rejected below
         expected = sign_standard_webhook(key, delivery_id, timestamp, body, self.algorithm)
         signatures = headers.get(self.header, "").split(" ")

@@ -137,7 +137,7 @@ def last_vote_blocks_until_request_expires(trial: Trial) -> Evidence:
     def cast_last_vote() -> None:
         try:
             _cast_approval(rollback, trial.stage.cleo)
-        except (DatabaseError, ApplicationError):
+        except DatabaseError, ApplicationError:
             pass  # expected: the votes have expired
         finally:
             connections.close_all()

@@ -110,7 +110,7 @@ class Clients:
             connection.request(method, f"/api/v1{path}", json.dumps(body) if body is not None else None, headers)
             response = connection.getresponse()
             content = response.read()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             connection.close()
             return 0, None
         try:

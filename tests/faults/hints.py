@@ -35,6 +35,6 @@ class HintPublisher:
         """Publish a task and return the number of messages sent: 1, or 0 if the broker is down."""
         try:
             self.app.send_task(task, args=arguments, queue="rollback", retry=False)
-        except (OperationalError, OSError):
+        except OperationalError, OSError:
             return 0  # broker is down
         return 1

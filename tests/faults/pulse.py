@@ -38,7 +38,7 @@ def read_thread_times(pid: int) -> ThreadTimes:
     """Return the counters of a process's main thread, which runs the event loop."""
     try:
         running_ns, queued_ns, _ = Path(f"/proc/{pid}/schedstat").read_text().split()
-    except (FileNotFoundError, ProcessLookupError):  # not Linux, or the process has exited
+    except FileNotFoundError, ProcessLookupError:  # not Linux, or the process has exited
         return ThreadTimes(time.monotonic())
     return ThreadTimes(time.monotonic(), int(running_ns) / 1e9, int(queued_ns) / 1e9)
 
@@ -104,7 +104,7 @@ class LivenessProbe(BackgroundThread):
         try:
             connection.request("GET", "/healthz")
             return connection.getresponse().status > 0
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         finally:
             connection.close()

@@ -43,7 +43,7 @@ class Viewer(threading.Thread):
             )
             try:
                 self._follow(http_connection)
-            except (OSError, http.client.HTTPException, ValueError):
+            except OSError, http.client.HTTPException, ValueError:
                 pass  # expected: reconnect and resume
             finally:
                 http_connection.close()

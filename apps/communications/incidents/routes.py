@@ -231,7 +231,7 @@ def ignores_channel(chat: Connection, channel: str) -> bool:
         return False
     try:
         return not provider.can_post_in(load_offline_config(chat), channel)
-    except (DecryptionError, EncryptionKeysError):
+    except DecryptionError, EncryptionKeysError:
         return True  # the safe assumption; sending reports the error
 
 

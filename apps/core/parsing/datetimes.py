@@ -154,7 +154,7 @@ def parse_timestamp(text: str, date_order: str = "") -> datetime:
         zone = parse_zone(zone_text, day.year) if zone_text else None
     except ParseError:  # keep the more specific message about the zone
         raise
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise _invalid_timestamp_error(text) from None
     return datetime.combine(day, time_of_day, zone)
 

@@ -191,7 +191,7 @@ class QuerySetPicker(Picker):
         try:
             rows = self.get_resolvable_rows().filter(**{column: value})
             choices = self._load_choices(rows[:1])
-        except (ValueError, ValidationError):  # invalid for this column, such as a name for an ID
+        except ValueError, ValidationError:  # invalid for this column, such as a name for an ID
             return None
         return choices[0] if choices else None
 

@@ -52,7 +52,7 @@ def load_headers(environment: Environment) -> SecretHeaders:
         return NO_HEADERS
     try:
         stored = encryption.decrypt(row.ciphertext, row.encryption_context)
-    except (encryption.DecryptionError, encryption.EncryptionKeysError):
+    except encryption.DecryptionError, encryption.EncryptionKeysError:
         problem = "Could not decrypt the secret headers. Restore the key in ENCRYPTION_KEYS, or enter them again."
         return SecretHeaders(get_origin(environment.public_url), problem=problem)
     base_path = urlsplit(environment.public_url).path

@@ -88,5 +88,5 @@ def get_origin(url: str) -> str:
     try:
         parts = urlsplit(url)
         return f"{parts.scheme}://{parts.hostname}:{parts.port or DEFAULT_PORTS[parts.scheme]}"
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         return ""

@@ -152,7 +152,7 @@ def _is_same_origin(url: str, page_url: str) -> bool:
     try:
         is_same_endpoint = egress_policy.parse_host_and_port(url) == egress_policy.parse_host_and_port(page_url)
         return is_same_endpoint and urlsplit(url).scheme == urlsplit(page_url).scheme
-    except (ValueError, egress_policy.AddressNotAllowedError):
+    except ValueError, egress_policy.AddressNotAllowedError:
         return False
 
 

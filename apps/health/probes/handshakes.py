@@ -56,7 +56,7 @@ class Server:
             transport.GuardedBackend().connect_tcp(*self.endpoint).close()
         except (httpcore.NetworkError, httpcore.TimeoutException, OSError) as error:
             return Handshake.REFUSED if isinstance(error.__cause__, ConnectionError) else Handshake.LOST
-        except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError):
+        except egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError:
             return Handshake.LOST
         finally:
             transport.current_exchange.reset(token)
@@ -93,7 +93,7 @@ def resolve_server(
     try:
         has_proxy = proxy.get_proxy_for(*endpoint) is not None
         addresses = egress_policy.resolve(*endpoint, allow=policy, resolved_by_proxy=has_proxy)
-    except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError, LocalNetworkError):
+    except egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError, LocalNetworkError:
         return None
     if any(address.is_loopback for address in addresses):
         return Server(endpoint, NetworkScope.LOOPBACK, policy, is_this_machine=True)

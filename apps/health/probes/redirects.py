@@ -256,7 +256,7 @@ def _resolve_location(hop: http.ProbeResult, location: str, encoding: str) -> st
         location = egress_policy.encode_domain(quote(location, safe=URL_PUNCTUATION, encoding=encoding))
         target = urldefrag(urljoin(hop.url, location)).url
         endpoint = egress_policy.parse_host_and_port(target)
-    except (ValueError, egress_policy.AddressNotAllowedError):
+    except ValueError, egress_policy.AddressNotAllowedError:
         return ""
     # An application behind a TLS proxy often names itself with http://, which the proxy then redirects to HTTPS.
     source, parts = urlsplit(hop.url), urlsplit(target)

@@ -81,7 +81,7 @@ def _read_json_path(response: Response, path: str) -> str:
     """Return the string or integer at a dotted path in the JSON body as text, or "" if there is none."""
     try:
         node: object = json.loads(response.body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return ""
     for key in path.split("."):
         if not isinstance(node, dict):

@@ -27,7 +27,7 @@ def get_secret_fingerprint(connection: Connection) -> str:
     try:
         config = load_offline_config(connection)
         secret = provider.get_signing_secret(config)
-    except (DecryptionError, EncryptionKeysError):
+    except DecryptionError, EncryptionKeysError:
         return ""
     if not secret:
         return ""

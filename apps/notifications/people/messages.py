@@ -127,6 +127,6 @@ def mark_shown(token: str) -> None:
     """Record that a device displayed the notice. Raises NotFoundError for an invalid token."""
     try:
         notice_id = UUID(RECEIPT_SIGNER.unsign(token))
-    except (BadSignature, ValueError):
+    except BadSignature, ValueError:
         raise NotFoundError("Notification not found.") from None
     Notification.objects.filter(pk=notice_id, shown_at=None).update(shown_at=database_now())

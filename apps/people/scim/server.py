@@ -153,6 +153,6 @@ def handle(request: HttpRequest, token: Token, *, base_url: str, path: str) -> S
             return ScimHandler(SERVICE, DirectoryStorage(directory)).handle(scim_request)
     except scim.SCIMException as error:
         return SERVICE.error_response(error)
-    except (DataError, UnicodeEncodeError):
+    except DataError, UnicodeEncodeError:
         detail = "A value is too long or contains an invalid character."
         return SERVICE.error_response(scim.InvalidValueException(detail=detail))

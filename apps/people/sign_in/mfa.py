@@ -69,7 +69,7 @@ def sanitise_credential(
     try:
         credential = json.loads(str(fields.get("credential", "")))
         response_type.from_dict(credential)  # parsed only to validate it
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         fields["credential"] = ""
     return fields  # type: ignore[return-value]
 

@@ -50,7 +50,7 @@ class HiddenJSONField(forms.CharField):
         text = super().clean(value)
         try:
             return json.loads(text) if text else None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise forms.ValidationError("Invalid value. Edit this field in the YAML editor.") from None
 
 

@@ -287,6 +287,6 @@ def load_connections(line: str) -> list[PrintedConnection]:
             values = [connection.label, connection.role, connection.provider, connection.url, *settings.values()]
             if not all(isinstance(value, str) for value in values):
                 return []
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+    except ValueError, TypeError, KeyError, AttributeError, RecursionError:
         return []
     return connections

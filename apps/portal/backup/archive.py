@@ -131,7 +131,7 @@ def is_backup(path: Path) -> bool:
             return False
         with tarfile.open(path, "r:") as archive:
             first_member = archive.next()
-    except (OSError, tarfile.TarError):
+    except OSError, tarfile.TarError:
         return False
     return first_member is not None and first_member.name == MANIFEST_MEMBER
 

@@ -131,7 +131,7 @@ def _parse_advisory_ids(result: Any) -> list[str]:
         raise http_client.InvalidResponseError(f"{_get_advisory_host()} returned incomplete results.")
     try:
         return [str(advisory["id"]) for advisory in result.get("vulns") or []]
-    except (TypeError, KeyError):
+    except TypeError, KeyError:
         raise http_client.InvalidResponseError(f"{_get_advisory_host()} returned an advisory without an ID.") from None
 
 

@@ -45,7 +45,7 @@ def read_credentials_or_empty(connection: Connection) -> Mapping[str, object]:
     """Like `read_credentials`, but empty if decryption fails, in which case all must be entered again."""
     try:
         return read_credentials(connection)
-    except (DecryptionError, EncryptionKeysError):
+    except DecryptionError, EncryptionKeysError:
         return {}
 
 

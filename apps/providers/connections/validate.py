@@ -84,7 +84,7 @@ def clean_runner(provider: Provider, organisation_id: UUID, runner_id: str | UUI
         raise InvalidInputError(f"{provider.name} cannot use a runner. Leave the field empty.", field="runner")
     try:
         runner = Runner.objects.get(organisation_id=organisation_id, pk=UUID(str(runner_id)))
-    except (ValueError, Runner.DoesNotExist):
+    except ValueError, Runner.DoesNotExist:
         raise InvalidInputError("Unknown runner.", code="unknown_reference", field="runner") from None
     if runner.revoked_at:
         raise InvalidInputError(f"The runner “{runner}” is revoked. Select another runner.", field="runner")

@@ -297,7 +297,7 @@ def parse_payload(scheme: WebhookScheme, headers: Mapping[str, str], body: bytes
         payload = scheme.read(headers, body)
     except json.JSONDecodeError as error:
         raise InvalidPayloadError(f"The body is not valid JSON (line {error.lineno}, column {error.colno}).") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise InvalidPayloadError("The body could not be parsed.") from None
     if not isinstance(payload, dict):
         raise InvalidPayloadError("The body is not a JSON object.")

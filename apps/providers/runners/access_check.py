@@ -39,7 +39,7 @@ def check_access(provider: Provider, config: ConnectionConfig, status: RunnerSta
     except ProviderError as error:
         message = f"The runner's access could not be tested. {error}"
         return [Finding("error", message, ACCESS_CODE, category=ErrorCategory.NO_RESPONSE)]
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         message = "The runner returned an invalid test of its access."
         return [Finding("error", message, ACCESS_CODE, category=ErrorCategory.UNEXPECTED_RESPONSE)]
     subject = "has the access that a rollback needs" if target else "can write to its state directory"

@@ -88,7 +88,7 @@ class DatabaseChannel:
                     self._enqueue(row, replace(job, timeout_seconds=limits.run_seconds), response_key)
             except JobRefusedError as error:
                 return error.result
-            except (encryption.DecryptionError, encryption.EncryptionKeysError):
+            except encryption.DecryptionError, encryption.EncryptionKeysError:
                 message = "The runner's signing key cannot be decrypted. Restore ENCRYPTION_KEYS or enrol it again."
                 return JobResult(JobStatus.REJECTED, message)
             except (DatabaseError, InterfaceError) as error:  # even if stored, the job is never permitted to start

@@ -152,7 +152,7 @@ def parse(message_class: type[Message], body: bytes) -> Message:
     """Return the validated message. Raises InvalidInputError."""
     try:
         values = _make_storable(json.loads(body), depth=0)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise InvalidInputError(f"The body must be valid JSON, at most {MAX_JSON_DEPTH} levels deep.") from None
     try:
         return message_class.model_validate(values)

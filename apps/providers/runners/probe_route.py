@@ -65,7 +65,7 @@ class ProbeRoute:
             return False
         try:
             addresses = egress_policy.resolve(runner_endpoint.host, runner_endpoint.port, public_ports=PUBLIC_PORTS)
-        except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError):
+        except egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError:
             return True  # the portal cannot reach it
         return any(address.is_loopback for address in addresses)  # loopback means the runner's own machine
 

@@ -201,7 +201,7 @@ class JsonObjectField(forms.CharField):
             return None
         try:
             return json.loads(text)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise forms.ValidationError('Invalid JSON. Example: {"Name": "value"}.')
 
 
@@ -328,7 +328,7 @@ class JsonField(forms.CharField):
             return None
         try:
             return json.loads(text, parse_float=_parse_decimal)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise forms.ValidationError('Invalid JSON. Example: {"name": "value"}.')
 
 

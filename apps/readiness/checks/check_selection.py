@@ -118,6 +118,6 @@ def _plan_read(environment: Environment, step: CheckStep) -> StepSpec | None:
         else:
             check = planned_step.spec["check"]
             may_run = check.get("method", "GET").upper() in READ_METHODS and bool(build_url(environment, check))
-    except (InvalidInputError, DecryptionError, EncryptionKeysError):
+    except InvalidInputError, DecryptionError, EncryptionKeysError:
         return None  # other readiness checks report a step that cannot be planned, and unusable credentials
     return planned_step.spec if may_run else None

@@ -78,7 +78,7 @@ def _parse_json_list(cell: Cell, item_type: type) -> list[Any] | None:
         return None
     try:
         items = json.loads(cell.text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         items = None
     if not isinstance(items, list) or not all(isinstance(item, item_type) for item in items):
         raise ParseError(f"“{cell.heading}” is not a valid JSON list. Use the format of an exported file.")

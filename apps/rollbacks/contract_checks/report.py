@@ -89,7 +89,7 @@ class ContractReport:
     def _list_fields(self, body: bytes) -> tuple[str, ...]:
         try:
             document = json.loads(body)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return ("$: not JSON",) if body else ()
         return tuple(sorted(set(self._iter_fields(document, ("$",)))))
 

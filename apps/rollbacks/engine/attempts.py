@@ -116,7 +116,7 @@ def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
     try:
         _require_expected_state(leased_run, planned_step, part, observation)
         _require_destructive_call_allowed(leased_run, planned_step, part, journal)
-    except (BaselineDeniedError, DriftError):
+    except BaselineDeniedError, DriftError:
         # Save the log of what was observed, unless the run has changed or another worker has taken it over.
         with leased_run.fenced_if_unchanged():
             leased_run.write_log_lines(journal, position)

@@ -114,7 +114,7 @@ def advance(rollback_id: UUID) -> bool:
             wake_in = NO_DELAY  # this worker is shutting down, so let another continue at once
     except StopAdvancingError as stop:
         wake_in = stop.wake_in
-    except (LeaseLostError, attempts.CommitUnknownError):
+    except LeaseLostError, attempts.CommitUnknownError:
         return True  # the next lease holder recovers from the stored state
     except StaleStateError:  # from outside the loop, when `LeasedRun` flushes its deferred writes on exit
         wake_in = NO_DELAY

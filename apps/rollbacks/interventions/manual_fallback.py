@@ -29,10 +29,10 @@ def get_manual_fallback(rollback: Rollback, step: Step, person: Person) -> str:
         return ""
     try:
         manual_actions.require_startable(rollback, planned_step)
-    except (FrozenError, ApprovalExpiredError):
+    except FrozenError, ApprovalExpiredError:
         return ""
     try:
         access = planned_step.get_approved_access(rollback)
-    except (Connection.DoesNotExist, CredentialsReplacedError, DecryptionError, EncryptionKeysError):
+    except Connection.DoesNotExist, CredentialsReplacedError, DecryptionError, EncryptionKeysError:
         return ""  # the settings that the approvers saw are no longer available
     return build_action_instructions(planned_step, access).markdown

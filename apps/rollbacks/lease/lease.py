@@ -119,7 +119,7 @@ def _read_process_stat(pid: int) -> ProcessStat:
         _, _, after_command = Path(f"/proc/{pid}/stat").read_text().rpartition(")")
         stat_fields = after_command.split()
         process = ProcessStat(state=stat_fields[0], started_ticks=stat_fields[19])  # fields 3 and 22 in proc(5)
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return ProcessStat()
     is_dead = process.state in {"Z", "X"}  # zombie or dead
     return ProcessStat() if is_dead else process

@@ -239,7 +239,7 @@ class LeasedRun:
         try:
             with self.fenced() as run:  # locks the row and checks that this worker still holds the lease
                 return operation(run)
-        except (LeaseLostError, DatabaseError):
+        except LeaseLostError, DatabaseError:
             if on_lost:
                 abandon_connection(on_lost)  # closes the database connection, then calls `on_lost`
             raise

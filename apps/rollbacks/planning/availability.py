@@ -92,7 +92,7 @@ def list_probes(
             connection = connections[step.spec["role"]]
             try:
                 access = load_config(connection)
-            except (DecryptionError, EncryptionKeysError):
+            except DecryptionError, EncryptionKeysError:
                 continue  # the check itself reports unusable credentials
             probes.append(AvailabilityProbe(step.spec, connection, step.provider, access, step.check_call))
     return probes

@@ -57,7 +57,7 @@ def fetch_flag_states(environment: Environment, flags: Sequence[str], *, role: s
         return states
     try:
         config = load_config(binding.connection)
-    except (DecryptionError, EncryptionKeysError):
+    except DecryptionError, EncryptionKeysError:
         return states
     for flag in states:  # one at a time, so that a deleted flag does not hide the others
         observation = provider.observe(config, ActionCall(TURN_OFF_ACTION, {"flags": [flag]}))

@@ -172,7 +172,7 @@ def _parse_logs(environment: Environment, data: Mapping[str, object]) -> Environ
     try:
         logs = LOGS_ADAPTER.validate_python(data)
         containers = [_parse_container(log) for log in logs.containers[:MAX_LOG_CONTAINERS]]
-    except (ValueError, OverflowError):  # its message would quote the lines
+    except ValueError, OverflowError:  # its message would quote the lines
         message = f"The runner returned invalid logs. Download it from this portal again, or {SERVER_ADVICE}."
         raise LogsUnavailableError("invalid_response", message) from None
     version = logs.version

@@ -365,7 +365,7 @@ def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
     planned_step = PlannedStep(spec)
     try:
         access = planned_step.get_read_access(rollback)
-    except (ObjectDoesNotExist, DecryptionError, EncryptionKeysError):
+    except ObjectDoesNotExist, DecryptionError, EncryptionKeysError:
         return {}  # the run already reports the connection problem
     # A step can change several resources ("parts"), such as feature flags. Link to the first.
     first_part = planned_step.parts[0] if planned_step.parts else ""

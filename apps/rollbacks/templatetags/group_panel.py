@@ -19,7 +19,7 @@ def group_panel(context: template.RequestContext, group: RollbackGroup) -> dict[
     request = context["request"]
     try:
         progress = get_progress_or_404(request, group.pk)
-    except (ForbiddenError, NotFoundError):
+    except ForbiddenError, NotFoundError:
         return {}
     group = progress.group
     options = PanelOptions(get_survivor(group.incident).get_absolute_url(), group.plan_hash, is_embedded=True)

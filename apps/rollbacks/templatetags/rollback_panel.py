@@ -26,7 +26,7 @@ def rollback_panel(
     request = context["request"]
     try:
         rollback = get_rollback_or_404(request, rollback.pk)
-    except (ForbiddenError, NotFoundError):
+    except ForbiddenError, NotFoundError:
         return {}
     options = PanelOptions(get_survivor(rollback.incident).get_absolute_url(), rollback.plan_hash, is_embedded=True)
     return {

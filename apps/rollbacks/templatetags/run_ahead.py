@@ -21,7 +21,7 @@ def get_stopped_run_controls(context: template.RequestContext, run_ahead: RunAhe
     request = context["request"]
     try:
         rollback = get_rollback_or_404(request, run_ahead.rollback.pk)
-    except (ForbiddenError, NotFoundError):
+    except ForbiddenError, NotFoundError:
         return {}
     cancel_id = f"cancel-ahead-{rollback.reference}"
     return {**build_controls_context(load_run(rollback), request.person), "cancel_id": cancel_id}

@@ -41,7 +41,7 @@ def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:
     environment_id, _, kind = picker_key.partition("/")
     try:
         environment = Environment.objects.visible_to(person).select_related("service").get(pk=UUID(environment_id))
-    except (ValueError, Environment.DoesNotExist):
+    except ValueError, Environment.DoesNotExist:
         raise NotFoundError("Not found.") from None
     return _build_choices(list_available(environment, kind))
 

@@ -90,7 +90,7 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     }
     try:
         actions[selected]()
-    except (ForbiddenError, NotFoundError):
+    except ForbiddenError, NotFoundError:
         raise
     except ApplicationError as error:
         step = _get_step(rollback, position)

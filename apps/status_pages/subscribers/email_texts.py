@@ -102,5 +102,5 @@ def parse_subscription_token(token: str) -> TokenSubject:
     """Verify the token and return its IDs. The subscription may no longer exist. Raises NotFoundError."""
     try:
         return TokenSubject(*(UUID(bytes=urlsafe_b64decode(part + "==")) for part in SIGNER.unsign(token).split(".")))
-    except (BadSignature, ValueError):
+    except BadSignature, ValueError:
         raise NotFoundError(INVALID_LINK_MESSAGE, says=INVALID_LINK_MESSAGE) from None

@@ -104,7 +104,7 @@ def _add_line(anchor_file: AnchorFile, line: bytes, line_number: int, keys: dict
     anchor_file.line_count = line_number
     try:
         anchor = parse_anchor(line.removesuffix(b"\n"), line_number)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         anchor_file.errors.append(f"Line {line_number} of the anchor file {anchor_file.path} is not a valid anchor.")
         return
     earlier_anchors = anchor_file.by_organisation[anchor.organisation]

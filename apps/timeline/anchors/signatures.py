@@ -35,7 +35,7 @@ class SigningKey:
     def verify(self, message: bytes, signature: str) -> bool:
         try:
             self.private.public_key().verify(base64.b64decode(signature, validate=True), message)
-        except (InvalidSignature, binascii.Error):
+        except InvalidSignature, binascii.Error:
             return False
         return True
 
@@ -73,7 +73,7 @@ def _read_key_file(path: Path) -> list[str]:
 def _parse_key(encoded_key: str) -> SigningKey:
     try:
         private = Ed25519PrivateKey.from_private_bytes(base64.b64decode(encoded_key, validate=True))
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise SigningKeyError(
             "Invalid anchor signing key: expected 32 bytes encoded as base64. Correct ANCHOR_KEYS, or "
             f"restore {settings.ANCHOR_KEY_FILE} from a backup."

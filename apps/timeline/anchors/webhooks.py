@@ -67,7 +67,7 @@ def load_state(url: str) -> DeliveryState:
         stored_fields = json.loads(_get_state_path(url).read_text())
         values = {attribute_names.get(key, key): value for key, value in stored_fields.items()}
         return parse_stored(DeliveryState, asdict(initial) | values)
-    except (FileNotFoundError, ValueError, TypeError, AttributeError):
+    except FileNotFoundError, ValueError, TypeError, AttributeError:
         return initial
 
 

@@ -103,7 +103,7 @@ def load_latest_report() -> VerificationReport | None:
     """Return the report of the latest daily check, or None if there has been none."""
     try:
         return parse_stored(VerificationReport, json.loads(_get_report_path().read_text()))
-    except (FileNotFoundError, ValueError, TypeError):
+    except FileNotFoundError, ValueError, TypeError:
         return None
 
 

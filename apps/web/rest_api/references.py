@@ -57,5 +57,5 @@ def _find_visible(
         queryset = filter_visible_to(queryset.filter(**lookup), viewer)
         is_unique_lookup = "pk" in lookup
         return queryset.get() if is_unique_lookup else queryset.first()  # get() avoids a needless ORDER BY
-    except (ObjectDoesNotExist, ValidationError, ValueError):
+    except ObjectDoesNotExist, ValidationError, ValueError:
         return None

@@ -86,7 +86,7 @@ def _confirm_subscription(topic_arn: str, token: str) -> None:
 def _unwrap(message: Any) -> object:
     try:
         return parse_strict_json(message)
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise PayloadError(NOT_AN_ALARM_MESSAGE) from None
 
 

@@ -59,7 +59,7 @@ def restore_snapshot(access: ConnectionConfig, attempt: AttemptContext, snapshot
         _wait_until_confirmable(access, attempt, import_id, deadline - confirm_seconds)
     except ImportAbortedError as aborted:
         return aborted.outcome
-    except (NotSentError, AccessDeniedError, FunctionFailedError):
+    except NotSentError, AccessDeniedError, FunctionFailedError:
         raise  # the caller classifies these
     except ProviderError as error:
         return _build_unconfirmed_outcome(str(error))  # nothing has changed, so the import can be retried
@@ -133,7 +133,7 @@ def list_backups(access: ConnectionConfig) -> list[Backup]:
     for backup in snapshots.list_snapshots(access):
         try:
             content = download_snapshot(access, int(backup.reference), time.monotonic() + INSPECT_TIMEOUT_SECONDS).body
-        except (ImportAbortedError, ProviderError):  # planning reports the reason
+        except ImportAbortedError, ProviderError:  # planning reports the reason
             summary = "contents unknown"
         else:
             summary = f"{_summarize_tables(content)} ({len(content) / 1e6:.1f} MB)"
@@ -156,7 +156,7 @@ def _summarize_tables(content: bytes) -> str:
                 if path.endswith("/documents.jsonl") and not is_system_table:
                     lines = archive.read(path).splitlines()
                     document_counts[table] = sum(1 for line in lines if line.strip())
-    except (BadZipFile, OSError):
+    except BadZipFile, OSError:
         return "unreadable"
     return ", ".join(f"{table} {count:,}" for table, count in document_counts.items())
 

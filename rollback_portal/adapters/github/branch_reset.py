@@ -124,7 +124,7 @@ def _can_bypass(access: ConnectionConfig, rule: object) -> bool:
     """Return True if the token may bypass the rule. An unreadable ruleset is assumed to apply."""
     try:
         ruleset = get_json(access, f"/rulesets/{int(dig(rule, 'ruleset_id'))}", {"includes_parents": "true"})
-    except (ProviderError, TypeError, ValueError):
+    except ProviderError, TypeError, ValueError:
         return False
     return dig(ruleset, "current_user_can_bypass") in BYPASS_MODES
 

@@ -197,7 +197,7 @@ def _delete_branch(access: ConnectionConfig, attempt: AttemptContext, branch: st
     try:
         response = send_write(access, attempt, "DELETE", f"/repository/branches/{quote(branch, safe='')}")
         deleted = response.status in (204, 404)
-    except (NotSentError, ResponseLostError):
+    except NotSentError, ResponseLostError:
         deleted = False
     return "" if deleted else f" Could not delete the unused branch {branch}. Delete it manually."
 

@@ -176,7 +176,7 @@ def _build_cloud_config(access: ConnectionConfig, credentials: CloudCredentials)
 def _load_object(text: str) -> dict[str, Any]:
     try:
         document = json.loads(text.lstrip("\ufeff"))  # ignore a byte order mark
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         document = None
     if not isinstance(document, dict):
         raise ValueError("The cloud credentials must be a JSON object.")

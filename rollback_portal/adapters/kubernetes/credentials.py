@@ -38,7 +38,7 @@ def validate_client_certificate(pem: str) -> None:
     try:
         x509.load_pem_x509_certificate(pem.encode())
         certificates.load_client_certificate(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), pem)
-    except (ValueError, x509.InvalidVersion, ssl.SSLError):
+    except ValueError, x509.InvalidVersion, ssl.SSLError:
         raise ValueError(
             "The client certificate must be a PEM certificate followed by its own, unencrypted private key."
         ) from None
@@ -110,7 +110,7 @@ def read_claims(token: str) -> object:
         payload = token.split(".")[1]  # header.payload.signature
         padding = "=" * (-len(payload) % 4)
         return json.loads(base64.urlsafe_b64decode(payload + padding))
-    except (IndexError, ValueError, RecursionError):
+    except IndexError, ValueError, RecursionError:
         return None
 
 

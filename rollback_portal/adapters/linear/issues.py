@@ -203,7 +203,7 @@ def _read_prerequisite(read: Callable[[], T]) -> T:
     """Run a read that must precede the mutation. A temporary failure raises PrerequisiteReadError."""
     try:
         return read()
-    except (NotSentError, AccessDeniedError):
+    except NotSentError, AccessDeniedError:
         raise
     except ProviderError as error:
         raise PrerequisiteReadError(str(error)) from error

@@ -30,7 +30,7 @@ def is_fresh(body: bytes, now: float) -> bool:
     """Return True if the body's timestamp is within a minute of `now` (epoch seconds)."""
     try:
         sent_at_ms = dig(json.loads(body), "webhookTimestamp")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     is_number = isinstance(sent_at_ms, int | float) and not isinstance(sent_at_ms, bool)
     return is_number and abs(now - sent_at_ms / 1000) <= MAX_AGE_SECONDS

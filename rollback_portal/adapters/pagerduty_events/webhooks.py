@@ -78,7 +78,7 @@ class EventsV2Scheme(AlertWebhookScheme):
 def _parse_event(body: bytes) -> dict[str, object]:
     try:
         event = parse_strict_json(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise PayloadError("The body is not valid JSON.") from None
     if not isinstance(event, dict):
         raise PayloadError("The body is not a JSON object.")

@@ -80,7 +80,7 @@ def _parse_submission(view: Mapping[str, object]) -> FormSubmission:
     context_json = _clean_line(view.get("private_metadata"))
     try:
         context = _as_dict(json.loads(context_json))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         context = {}
     return FormSubmission(
         dialog_id=_clean_line(view["id"]),

@@ -86,5 +86,5 @@ def _install_with_playwright() -> str | None:
 def _is_runnable(path: str) -> bool:
     try:
         return subprocess.run([path, "--version"], capture_output=True, timeout=30).returncode == 0
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False

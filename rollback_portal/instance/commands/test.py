@@ -108,7 +108,7 @@ def _delete_stale_dirs() -> None:
             with data_dir.locked("test"):
                 processes.kill_orphans(data_dir.run)
                 _delete_data_dir(data_dir)
-        except (OSError, DataDirInUseError):
+        except OSError, DataDirInUseError:
             continue  # another user's, or in use
 
 

@@ -61,7 +61,7 @@ def _build_pem(base64_body: str) -> str:
         der_bytes = base64.b64decode(without_whitespace, validate=True)
         pem = ssl.DER_cert_to_PEM_cert(der_bytes)
         ssl.create_default_context(cadata=pem)  # validates the certificate
-    except (binascii.Error, ssl.SSLError):
+    except binascii.Error, ssl.SSLError:
         raise InvalidCertificateError(
             "The certificate is invalid or incomplete. Paste it again, including the BEGIN and END lines."
         ) from None
@@ -96,7 +96,7 @@ def _decode_base64_certificate(text: str) -> str:
     """Decode a base64 PEM file or DER certificate to PEM. Return "" for invalid base64."""
     try:
         decoded_bytes = base64.b64decode("".join(text.split()), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return ""
     is_pem = decoded_bytes.startswith(b"-----")
     if is_pem:

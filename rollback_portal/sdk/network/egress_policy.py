@@ -254,7 +254,7 @@ def _encode_host(host: str) -> str:
         return normalize_host(
             ".".join(label if label.isascii() else f"xn--{label.encode('punycode').decode()}" for label in labels)
         )
-    except (idna.IDNAError, AddressNotAllowedError):
+    except idna.IDNAError, AddressNotAllowedError:
         return host
 
 

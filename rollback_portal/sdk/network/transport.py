@@ -157,7 +157,7 @@ def _get_server_seconds(connection: socket.socket) -> float | None:
     try:
         tcp_info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_FIELDS.size)
         segment_size, sent_ms_ago, received_ms_ago = TCP_INFO_FIELDS.unpack(tcp_info)
-    except (OSError, struct.error):  # an emulated kernel may lack the option
+    except OSError, struct.error:  # an emulated kernel may lack the option
         return None
     if not segment_size:  # or fill in only some of its fields
         return None

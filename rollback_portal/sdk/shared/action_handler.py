@@ -52,7 +52,7 @@ def read_prerequisite(read: Callable[[], T]) -> T:
     """
     try:
         return read()
-    except (NotSentError, AccessDeniedError):
+    except NotSentError, AccessDeniedError:
         raise
     except ProviderError as error:
         raise PrerequisiteReadError(f"{error} Nothing was sent.") from error

@@ -341,7 +341,7 @@ def _sign(request: Request, key: AwsCredentials, service: str, region: str, pres
             SigV4QueryAuth(credentials, service, region, presign_seconds).add_auth(aws_request)
         else:
             SigV4Auth(credentials, service, region).add_auth(aws_request)
-    except (ValueError, TypeError):  # such as a URL without a host
+    except ValueError, TypeError:  # such as a URL without a host
         raise MisconfiguredError(f"The URL or credentials for {request.name} are invalid. Nothing was sent.") from None
     return replace(request, url=aws_request.url, headers=dict(aws_request.headers.items()))
 
@@ -388,7 +388,7 @@ def _get_session(client: ApiClient, source: ConnectionConfig, form: Mapping[str,
         return session
     try:
         session = _fetch_session(client, source, form, advice)
-    except (AccessDeniedError, NotSentError):
+    except AccessDeniedError, NotSentError:
         raise
     except ProviderError as error:  # only the STS call failed, so report the caller's own request as not sent
         raise NotSentError(f"{error} Nothing was changed.", cause=error.cause) from None

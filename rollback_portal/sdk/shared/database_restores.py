@@ -24,7 +24,7 @@ def read_restore_prerequisite(read: Callable[[], T]) -> T:
     """Call `read` before a restore, converting transient errors to a retryable RestoreNotReadyError."""
     try:
         return read()
-    except (NotSentError, AccessDeniedError):
+    except NotSentError, AccessDeniedError:
         raise
     except ProviderError as error:
         raise RestoreNotReadyError(

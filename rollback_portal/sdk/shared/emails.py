@@ -79,7 +79,7 @@ def parse_email_address(text: str) -> EmailAddress | None:
         (mailbox,) = parse_address_list([text])  # raises ValueError unless there is exactly one
         validate_address = EmailValidator(allowlist=())  # the default allowlist accepts localhost
         validate_address(mailbox.addr_spec)
-    except (AnymailInvalidAddress, ValidationError, ValueError):
+    except AnymailInvalidAddress, ValidationError, ValueError:
         return None
     return mailbox
 

@@ -65,7 +65,7 @@ def parse_credentials(text: str) -> GoogleIdentity:
     """Parse a key file or a credential configuration file. Raises ValueError, which never quotes the file."""
     try:
         document = json.loads(text.lstrip("\ufeff"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise ValueError("The Google Cloud credentials are not valid JSON. Paste the whole file.") from None
     if dig(document, "universe_domain") not in (None, "googleapis.com"):
         raise ValueError("Only credentials for googleapis.com are supported.")
@@ -198,11 +198,11 @@ def _fetch_token(access: ConnectionConfig, identity: GoogleIdentity, subject_tok
 
     try:
         credentials = _build_credentials(access, identity, subject_token)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise AccessDeniedError("The service account key is damaged.", cause=INVALID_CREDENTIALS) from None
     try:
         credentials.refresh(_TokenTransport(access, identity))
-    except (GoogleAuthError, KeyError, TypeError, ValueError, AttributeError, OverflowError):
+    except GoogleAuthError, KeyError, TypeError, ValueError, AttributeError, OverflowError:
         # Discard the original error, whose text may quote a token.
         raise InvalidResponseError("Google Cloud returned a token response in an unexpected format.") from None
     if not isinstance(credentials.token, str) or not credentials.token:

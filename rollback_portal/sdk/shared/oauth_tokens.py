@@ -62,7 +62,7 @@ def get_cached_token(cache_key: str, fetch: Callable[[], tuple[str, float]]) -> 
         return token
     try:
         new_token = AccessToken(*fetch())  # a plugin may return a plain tuple
-    except (AccessDeniedError, NotSentError):
+    except AccessDeniedError, NotSentError:
         raise
     except ProviderError as error:  # the request that needed the token was never sent
         raise NotSentError(f"{error} Nothing was changed.", cause=error.cause) from None

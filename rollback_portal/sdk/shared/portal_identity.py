@@ -27,5 +27,5 @@ def read_identity_token(access: ConnectionConfig, variable: str) -> str:
         raise AccessDeniedError(f"The portal has no identity for this cloud: {variable} is not set.", cause=DENIED)
     try:
         return Path(path).read_text(encoding="ascii").strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         raise AccessDeniedError(f"The portal could not read the token file in {variable}.", cause=DENIED) from None

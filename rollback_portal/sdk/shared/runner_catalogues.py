@@ -42,7 +42,7 @@ def _decode_records(payload: Any) -> list[str]:
     decompressor = zlib.decompressobj()
     try:
         content = decompressor.decompress(base64.b64decode(payload), reader.MAX_CATALOGUE_BYTES).decode()
-    except (TypeError, ValueError, zlib.error):
+    except TypeError, ValueError, zlib.error:
         raise ProviderError("The runner sent an invalid catalogue.") from None
     if not decompressor.eof:
         raise ProviderError("The runner sent a catalogue that is incomplete or too large.")

@@ -242,7 +242,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             return ResolvedParameters(
                 parameters, notes, refusals=refusals, risks=risks, next_actions=next_actions, mismatches=mismatches
             )
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return ResolvedParameters(notes=(("warning", "The runner returned an invalid check of the release."),))
 
     def _build_inverse(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
@@ -387,7 +387,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 pinned_release, since, str(pin_data["reason"]), is_hold=True, blocked_release=blocked_name
             )
             return replace(status, pin=pin, blocked_release=blocked_release, pending_release=pending_release)
-        except (KeyError, TypeError, ValueError, AttributeError):
+        except KeyError, TypeError, ValueError, AttributeError:
             raise InvalidResponseError("The runner returned an invalid list of releases.") from None
 
 

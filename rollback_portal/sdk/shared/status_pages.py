@@ -120,7 +120,7 @@ def read_status_page_prerequisite(read: Callable[[], T]) -> T:
     """
     try:
         return read()
-    except (AccessDeniedError, NotSentError):
+    except AccessDeniedError, NotSentError:
         raise
     except ProviderError as error:
         raise NotSentError(f"{error} Nothing was changed.") from None

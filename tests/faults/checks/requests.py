@@ -71,5 +71,5 @@ def get_marker(entry: JournalEntry) -> str:
         if entry.slug == "pagerduty":
             return str(body["dedup_key"]).removeprefix("rollback-portal-")
         return str(body["metadata"]["event_payload"]["marker"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ""

@@ -115,7 +115,7 @@ class RunnerProxy(LocalThreadingHTTPServer):
                 upstream.request("POST", path, body, headers)
                 response = upstream.getresponse()
                 return response.status, response.getheader("Content-Type", ""), response.read()
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 return None
 
 

@@ -136,7 +136,7 @@ def _read_snapshots(table: str, query: str) -> list[Snapshot]:
     for text in texts:
         try:
             snapshots.append(_deserialise(text))
-        except (AttributeError, KeyError, TypeError, ValidationError, ValueError):
+        except AttributeError, KeyError, TypeError, ValidationError, ValueError:
             snapshots.append(_build_damaged_snapshot())
     return snapshots
 

@@ -190,7 +190,7 @@ def run_operations(*operations: Operation) -> Outcome:
         nonlocal has_sent_request
         try:
             outcome = operation()
-        except (NotSentError, ResponseLostError, InvalidResponseError):
+        except NotSentError, ResponseLostError, InvalidResponseError:
             raise  # the caller classifies these subclasses of ProviderError
         except ProviderError as error:
             if not has_sent_request:

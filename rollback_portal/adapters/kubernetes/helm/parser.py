@@ -57,7 +57,7 @@ def parse_objects(manifest: str) -> list[Resource]:
         except MarkedYAMLError as error:
             line = first_line + (error.problem_mark.line if error.problem_mark else 0)
             raise ManifestError(f"Line {line} of the manifest is not valid YAML.") from None
-        except (YAMLError, ValueError, RecursionError):
+        except YAMLError, ValueError, RecursionError:
             raise ManifestError(
                 f"The document at line {first_line} of the manifest is not a Kubernetes object."
             ) from None

@@ -293,7 +293,7 @@ def _decode_record(secret: object) -> dict[str, Any]:
         record: dict[str, Any] = json.loads(raw)
         if isinstance(dig(record, "info"), dict) and isinstance(record.get("version"), int):
             return record
-    except (binascii.Error, ValueError, zlib.error):
+    except binascii.Error, ValueError, zlib.error:
         pass
     raise UndecodableRecordError(f"Could not decode Helm release Secret {dig(secret, 'metadata', 'name')}.")
 

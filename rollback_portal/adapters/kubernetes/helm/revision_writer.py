@@ -65,7 +65,7 @@ def deploy(
             partial(set_status, number, DEPLOYED, f"Rollback to {target.number}"),
         )
         return replace(outcome, partial=outcome.kind is not OutcomeKind.SUCCEEDED)
-    except (ResponseLostError, InvalidResponseError):
+    except ResponseLostError, InvalidResponseError:
         raise  # the request's effect is unknown, so it must not be reported as rejected
     except ProviderError as error:
         message = f"Release {ref.name} is only partly updated: {error} The next attempt continues from this point."

@@ -75,7 +75,7 @@ def _parse_record(record: str) -> CatalogueObject:
     """
     try:
         fields = json.loads(record)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise ProviderError(UNEXPECTED_RECORD_MESSAGE) from None
     match fields:
         case [str(kind), list(path), str(signature), dict(attributes)]:

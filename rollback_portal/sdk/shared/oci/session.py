@@ -141,7 +141,7 @@ class RegistrySession:
     def _resolve_location(self, url: str, response: Response) -> str:
         try:
             location = urljoin(url, response.headers["location"])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             raise InvalidResponseError(f"{self.name} returned an invalid redirect.") from None
         self._require_no_downgrade(location)
         return location

@@ -186,7 +186,7 @@ def _verify_jwt(app_jwt: str, pem: str) -> dict[str, Any] | None:
         key.public_key().verify(_decode_base64url(signature), signing_input.encode(), padding.PKCS1v15(), SHA256())
         _, _, encoded_claims = signing_input.partition(".")
         claims = json.loads(_decode_base64url(encoded_claims))
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return None
     return claims if isinstance(claims, dict) else None
 

@@ -32,7 +32,7 @@ def get_token_owner(world: World, request: Request) -> dict[str, Any] | None:
         return tokens.get(credentials) if scheme == "Bearer" else None
     try:
         email, _, token = base64.b64decode(credentials, validate=True).decode().partition(":")
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         return None
     owner = tokens.get(token)
     if scheme != "Basic" or not owner:

@@ -34,7 +34,7 @@ def require_environment(world: World, request: Request) -> dict[str, Any]:
     scheme, _, encoded = request.headers.get("authorization", "").partition(" ")
     try:
         credentials = base64.b64decode(encoded, validate=True).decode() if scheme.lower() == "basic" else ""
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         credentials = ""
     if credentials not in state["tokens"]:
         raise build_api_error(401, "Unauthorized request")

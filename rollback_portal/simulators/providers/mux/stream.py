@@ -68,7 +68,7 @@ def _require_valid_token(world: World, request: Request, playback_id: str) -> No
         encoded_header, encoded_claims, signature = request.query_param("token").split(".")
         header = json.loads(_decode_base64url(encoded_header))
         claims = json.loads(_decode_base64url(encoded_claims))
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise build_api_error(403, "Forbidden") from None
 
     has_known_key = header.get("alg") == "RS256" and header.get("kid") in world.state("mux")["signing_keys"]

@@ -114,7 +114,7 @@ def get_int_argument(fields: Fields, name: str, default: int) -> int:
     """Return an integer argument. Raises `invalid_arguments` if it is not an integer."""
     try:
         return int(fields.get(name) or default)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise api_error("invalid_arguments") from None
 
 

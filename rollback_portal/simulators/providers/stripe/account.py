@@ -101,7 +101,7 @@ def _get_api_key(request: Request) -> str:
         return request.bearer_token()
     try:
         credentials = base64.b64decode(encoded_credentials, validate=True).decode()
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         return ""
     username, _, _password = credentials.partition(":")
     return username

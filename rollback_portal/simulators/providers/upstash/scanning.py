@@ -28,7 +28,7 @@ def scan(arguments: list[str], keys: Keys, settings: dict[str, Any]) -> list[obj
         cursor = int(arguments[0])
         requested_count = int(options.get("COUNT", 10))
         max_count = int(settings.get("batch", 100))
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         raise CommandError("ERR invalid cursor") from None
     pattern = compile_glob(options.get("MATCH", "*"))
 
