@@ -87,9 +87,8 @@ class _Statement:
             positions = self.compiler.klass_info["select_fields"]
             self.own_columns = slice(positions[0], positions[-1] + 1)
             self.field_names = [column.target.attname for column in columns[self.own_columns]]
-            # django-stubs has the signature of a later Django.
-            self.populators = get_related_populators(  # type: ignore[call-arg]
-                self.compiler.klass_info, self.compiler.select, DEFAULT_DB_ALIAS
+            self.populators = get_related_populators(
+                self.compiler.klass_info, self.compiler.select, DEFAULT_DB_ALIAS, models.FETCH_ONE
             )
 
     def execute(self, arguments: Sequence[Any]) -> list[Any]:
