@@ -45,7 +45,7 @@ class WarningKind(Enum):
     # The host reports a fault, or a process has only just restarted.
     UNSTABLE = WarningTraits("The host reported a problem")
     # What showed a failure has not been measured again.
-    UNCONFIRMED = WarningTraits("No data since a failure")
+    UNCONFIRMED = WarningTraits("Recovery is not confirmed")
 
     def __init__(self, traits: WarningTraits) -> None:
         self.traits = traits

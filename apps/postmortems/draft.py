@@ -9,7 +9,7 @@ from django.utils.text import capfirst
 
 from apps.accounts.models import get_organisation_time_zone
 from apps.deployments.models import Deployment
-from apps.incidents.causes import describe_changes, get_go_live
+from apps.incidents.causes import describe_changes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
 from apps.incidents.models import Incident, StartSource
@@ -17,7 +17,7 @@ from apps.metrics.definitions import FALSE_ALARM_RATE, LOSS_RATE
 from apps.metrics.report import get_incident_metrics
 from apps.postmortems import timeline_selection
 from apps.postmortems.causes import list_cause_seqs, list_failed, list_suspects
-from apps.postmortems.release_times import describe_go_live
+from apps.postmortems.release_times import describe_go_live, get_incident_go_live
 from apps.postmortems.setbacks import list_setbacks
 from apps.releases.gate import list_root_causes
 from apps.rollbacks.models import Rollback, RollbackGroup
@@ -74,7 +74,7 @@ def _describe_releases(incident: Incident, zone: tzinfo) -> list[str]:
 
 
 def _describe_release(incident: Incident, release: Deployment, zone: tzinfo) -> str:
-    go_live = get_go_live(release, incident.started_at)
+    go_live = get_incident_go_live(incident, release)
     if not go_live.is_known:
         return f"{release.version} was already live in {release.environment} when monitoring began."
     live_at = timezone.localtime(go_live.at, zone)

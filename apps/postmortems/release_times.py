@@ -23,7 +23,7 @@ def get_release_times(incident: Incident, events: Iterable[Event]) -> dict[int, 
         if event.kind not in REPORT_KINDS or event.seq is None or not (deployment := _find_deployment(event)):
             continue
         if event.kind == DEPLOYMENT_REGISTERED.name:
-            go_live = get_go_live(deployment, incident.started_at)
+            go_live = get_incident_go_live(incident, deployment)
             if go_live.is_known:
                 release_times[event.seq] = go_live
         else:
@@ -32,6 +32,13 @@ def get_release_times(incident: Incident, events: Iterable[Event]) -> dict[int, 
             if go_live.is_known and go_live.at < event.occurred_at:
                 release_times[event.seq] = go_live
     return release_times
+
+
+def get_incident_go_live(incident: Incident, deployment: Deployment) -> GoLive:
+    """Return when the release went live for the incident, and not when an undo soon brought it back."""
+    periods = deployment.live_periods.exclude(ended_at__lte=incident.started_at).order_by("started_at")
+    until = [incident.started_at + START_TIME_TOLERANCE, *periods.values_list("started_at", flat=True)[:1]]
+    return get_go_live(deployment, min(until) - START_TIME_TOLERANCE)
 
 
 def apply_release_times(events: list[Event], release_times: Mapping[int, GoLive]) -> list[Event]:

@@ -81,6 +81,15 @@ def test_total_failure_is_past_once_a_round_passes(environment, pattern, is_ongo
     assert observation.text.endswith(ending)
 
 
+def test_status_is_dated_from_its_own_first_round(environment):
+    (first, *_) = record_rounds(environment, "xx", ago=30, status=500)
+    (changed, *_) = record_rounds(environment, "xxx", status=503)
+
+    (observation,) = load_reports([environment])[environment.pk].observed
+    assert (observation.at, observation.text) == (changed.at, "`/login` returns 503. 100% of its checks fail.")
+    assert environment.conditions.get().since == first.at
+
+
 def test_silence_is_no_recovery(environment):
     record_rounds(environment, "xxx", ago=600)
     save_round(environment, at=seconds_ago(0), requests=0, failures=0)

@@ -131,6 +131,19 @@ def test_failed_release_is_named_only_if_it_was_live_during_the_incident(inciden
     assert ("v9" in summary, "v9" in markers) == (is_named, is_named)
 
 
+def test_release_is_not_dated_by_the_undo_that_brought_it_back(incident, release):
+    Incident.objects.update(suspect=release)
+    create_live_deployment(incident.environment, "v10", minutes_ago=8)
+    undone_at = timezone.now() - timedelta(minutes=2)
+    periods = incident.environment.live_periods
+    periods.filter(ended_at=None).update(ended_at=undone_at)
+    periods.create(organisation=incident.organisation, deployment=release, started_at=undone_at)
+    Deployment.objects.filter(pk=release.pk).update(went_live_at=undone_at)
+
+    summary, _ = get_summary_and_markers()
+    assert f"v9 went live in portal production at {release.deployed_at:%H:%M} UTC." in summary
+
+
 def test_release_that_failed_after_the_resolution_is_not_named(incident, release):
     fail_verification(Incident.objects.get().environment)
     assert "v9" not in get_summary_and_markers()[0]

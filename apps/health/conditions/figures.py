@@ -26,6 +26,7 @@ class CheckFigures(Figures):
     requests: int
     failures: int
     is_repeated: bool  # a single failed round is common in a healthy service
+    status_delay_seconds: float = 0  # from the condition's start to the first of the latest failures with `status`
     has_passed_since: bool = False  # every request failed, and then a round passed
 
     @property

@@ -82,8 +82,12 @@ class ConditionWriter:
             if not recent[0].has_failed(path):
                 continue
             condition, is_repeated = self.open.get((ConditionKind.CHECKS, path)), path in errors.failing_paths
+            status, delay = self.latest.responses.get(path, {}).get("status"), 0.0
             if condition:
-                is_repeated = is_repeated or CheckFigures.from_condition(condition).is_repeated
+                earlier = CheckFigures.from_condition(condition)
+                is_repeated, delay = is_repeated or earlier.is_repeated, earlier.status_delay_seconds
+                if status != earlier.status:
+                    delay = (self.latest.at - condition.since).total_seconds()
             elif is_repeated or errors.total.percent > threshold:
                 since = self._find_first_failure(path, period)
                 condition = open_condition(self.environment, ConditionKind.CHECKS, path, since)
@@ -91,8 +95,7 @@ class ConditionWriter:
                 continue
             # The healthy rounds before it began would dilute the rate.
             total = sum_samples([window[0], *(row for row in window[1:] if row.measured_at >= condition.since)])
-            status = self.latest.responses.get(path, {}).get("status")
-            figures = CheckFigures(status, total.request_count, total.failure_count, is_repeated)
+            figures = CheckFigures(status, total.request_count, total.failure_count, is_repeated, delay)
             _record_sighting(condition, self.latest.at, figures)
         for (kind, path), condition in self.open.items():
             if kind == ConditionKind.CHECKS and self._has_recovered(condition, errors):

@@ -119,7 +119,7 @@ def _build_proof(success: Rollback, environment: Environment) -> Proof:
 
 def _describe_proof(proof: Proof) -> str:
     is_drill = hasattr(proof.run.incident, "drill")  # a reverse one-to-one relation
-    noun = "drill" if is_drill else "rollback"
+    noun = "drill" if is_drill else "run"
     location = "here" if proof.is_local else "in another environment"
     revision = proof.run.revision
     revision_note = "" if revision.pk == revision.playbook.published_id else f" (earlier revision {revision.number})"

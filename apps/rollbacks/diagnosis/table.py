@@ -38,9 +38,12 @@ def select_next_step(state: State) -> NextStep | None:
 
 def observe(condition: Condition, state: State) -> Observation:
     """State a condition that has not been seen lately in the past tense, with the time of its last sighting."""
-    has_passed = condition.kind == ConditionKind.CHECKS and CheckFigures.from_condition(condition).has_passed_since
-    is_fresh = is_current(condition, state.environment, state.now) and not has_passed
-    at = condition.since if is_fresh else condition.last_seen_at
+    is_fresh, since = is_current(condition, state.environment, state.now), condition.since
+    if condition.kind == ConditionKind.CHECKS:
+        figures = CheckFigures.from_condition(condition)
+        is_fresh = is_fresh and not figures.has_passed_since
+        since += timedelta(seconds=figures.status_delay_seconds)
+    at = since if is_fresh else condition.last_seen_at
     text = describe_condition(condition, is_current=is_fresh)
     is_ongoing = is_fresh and condition.kind not in EVENT_KINDS
     return Observation(at, text, is_ongoing, condition.pk, condition.kind)

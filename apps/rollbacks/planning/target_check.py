@@ -258,7 +258,10 @@ def _describe_last_failure(target: Deployment) -> str:
     if condition is None:
         return ""
     since = condition.since.astimezone(UTC)
-    return f"While {target.version} was live, on {since:%-d %b at %H:%M} UTC: {describe_condition(condition)}"
+    # The figures of checks are those of their latest failure, which a later release may have caused.
+    is_check = condition.kind == ConditionKind.CHECKS
+    text = "Checks failed." if is_check else describe_condition(condition, is_current=False)
+    return f"While {target.version} was live, on {since:%-d %b at %H:%M} UTC: {text}"
 
 
 def _describe_verdict(target: Deployment, verdict: Verdict, requester: Person) -> str:

@@ -98,7 +98,7 @@ class TargetChoice:
         if self._ignores_configuration(deployment):
             return self._explain_configuration()
         if reason := describe_shared_obstacle(self.environment, deployment):
-            remedy = "Deploy a fix, or repair the cause and select a target explicitly."
+            remedy = "Once the cause is repaired, select a target explicitly."
             return Refusal(RefusalCode.FAILED_BEFORE, reason, remedy)
         if self.policy is TargetPolicy.AUTOMATIC and (
             reason := describe_repeated_mistake(self.environment, deployment)

@@ -75,7 +75,7 @@ def test_failed_drill_is_at_risk_until_a_run_succeeds(scenario):
     assert scenario.environment.name not in remote.message
     roll_back(scenario)
     assert check(scenario.production).state == "ready"
-    assert check(scenario.environment).message.startswith("A rollback with this playbook last succeeded here")
+    assert check(scenario.environment).message.startswith("A run with this playbook last succeeded here")
 
 
 def test_tabletop_drill_proves_nothing(scenario):
