@@ -242,7 +242,7 @@ def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility)
     candidates = Incident.objects.filter(Q(suspect__in=deployments) | Q(pk__in={run.survivor_id for run in runs}))
     # `get_causes` omits incidents that say nothing about a release, such as drills and false alarms. It gets a query
     # without joins, because Postgres misjudges its cost and row count, and would make every join quadratic.
-    is_cause = Q(pk=Subquery(get_causes().filter(pk=OuterRef("pk")).order_by().values("pk")))
+    is_cause = Q(pk=Subquery(get_causes().filter(pk=OuterRef("pk")).order_by().values("pk")[:1]))
     cause_ids = set(candidates.filter(is_cause).values_list("pk", flat=True))
     incidents = (
         Incident.objects.filter(pk__in=cause_ids)
