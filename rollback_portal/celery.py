@@ -25,7 +25,6 @@ app.autodiscover_tasks()
 
 MAX_PREPARED_STATEMENTS = 400  # per connection
 
-logger = logging.getLogger(__name__)
 stop_listeners = threading.Event()
 
 
@@ -39,12 +38,6 @@ def route_output_to_log(instance: "Worker", **_: object) -> None:
     """Suppress Celery's banner and send its warnings to the log, which may be machine-read."""
     instance.quiet = True
     logging.captureWarnings(True)
-
-
-@signals.beat_init.connect
-def warn_beat_is_unused(**_: object) -> None:
-    """Warn that Celery beat, which older Compose files started, no longer schedules anything."""
-    logger.warning("Celery beat is no longer needed: workers schedule periodic tasks. Remove this process.")
 
 
 @signals.worker_init.connect
