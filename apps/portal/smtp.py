@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import email.policy
 import smtplib
 import socket
 import ssl
@@ -47,7 +48,7 @@ class EmailBackend(BaseEmailBackend):
 
 def _send_message(message: EmailMessage) -> None:
     """Send the message. As in Django's backend, it fails only if no recipient is accepted."""
-    body = message.message().as_bytes(linesep="\r\n")  # type: ignore[call-arg]  # Django's subclass accepts it
+    body = message.message(policy=email.policy.SMTP).as_bytes()
     try:
         with _open_session(message.from_email) as session:
             replies = [session.submit(_get_envelope_address(recipient), body) for recipient in message.recipients()]
