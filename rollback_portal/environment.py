@@ -152,7 +152,7 @@ def build_celery_broker_url(redis_url: str) -> str:
 class EmailConfig:
     """Outgoing email settings: SMTP, an Anymail service, or files if neither is configured."""
 
-    backend: str = "django.core.mail.backends.filebased.EmailBackend"
+    backend: str = "apps.portal.filebased.EmailBackend"
     host: str = ""
     port: int = 0
     user: str = ""

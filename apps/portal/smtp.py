@@ -5,7 +5,6 @@ from __future__ import annotations
 import email.policy
 import smtplib
 import socket
-import ssl
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from email.utils import parseaddr
@@ -16,6 +15,7 @@ from django.core.mail.backends.base import BaseEmailBackend
 from django.core.mail.message import sanitize_address
 
 from apps.core.email_errors import EmailRefusedError, EmailUnconfirmedError
+from rollback_portal.runner.network.tls import create_context
 from rollback_portal.sdk.contract import Finding, ProviderError
 from rollback_portal.sdk.http_client import MisconfiguredError, NotSentError
 from rollback_portal.sdk.shared.smtp_check import check_account
@@ -73,7 +73,7 @@ def _open_session(sender: str) -> Iterator[SmtpSession]:
         host=host,
         sender=envelope_sender,
         starttls=settings.EMAIL_USE_TLS,
-        create_ssl_context=ssl.create_default_context,
+        create_ssl_context=lambda: create_context(""),
         user=settings.EMAIL_HOST_USER,
         password=settings.EMAIL_HOST_PASSWORD,
         oauth_options=dict(settings.MAIL.oauth_options),

@@ -2,6 +2,7 @@
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
+from django.core.mail import send_mail
 from django.utils.module_loading import import_string
 
 from rollback_portal.environment import SMTP_OAUTH_OPTIONS, parse_email_url
@@ -62,3 +63,13 @@ def test_incomplete_oauth_url_is_rejected_without_its_secret(url: str) -> None:
 def test_config_hides_smtp_secrets() -> None:
     query = "authentication=microsoft&tenant=t&client_id=app&client_secret=hunter22"
     assert "hunter22" not in repr(parse_email_url(f"smtp://ops:hunter22@mail.example.com?{query}"))
+
+
+def test_email_file_keeps_a_long_link_whole(settings, tmp_path):
+    settings.EMAIL_BACKEND, settings.EMAIL_FILE_PATH = parse_email_url("").backend, tmp_path
+    link = f"https://portal.example/reset/{'a1' * 60}/?next=1"
+
+    send_mail("Reset your password", f"Open → {link}", None, ["user@example.com"])
+
+    (path,) = tmp_path.iterdir()
+    assert f"Open → {link}" in path.read_text()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import ssl
 import subprocess
 import time
 from contextlib import ExitStack
@@ -23,6 +22,7 @@ from cryptography.x509.oid import NameOID
 from rollback_portal.adapters import kubernetes
 from rollback_portal.adapters.kubernetes.helm import parser
 from rollback_portal.instance import binaries
+from rollback_portal.runner.network.tls import create_context
 from tests.adapters.cluster import crds
 from tests.free_ports import find_free_port
 from tests.support.waiting import wait_until
@@ -51,7 +51,7 @@ class Cluster:
         port = find_free_port()
         self.address = f"https://127.0.0.1:{port}"
         self.authority = _write_certificates(folder)
-        self.context = ssl.create_default_context(cadata=self.authority)
+        self.context = create_context(self.authority)
         (folder / "tokens.csv").write_text(f"{ADMIN_TOKEN},admin,admin,system:masters\n")
         self.kubeconfig = folder / "kubeconfig"
         self.kubeconfig.write_text(json.dumps(_build_kubeconfig(self.address, folder)))
