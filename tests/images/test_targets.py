@@ -267,13 +267,8 @@ def test_nothing_is_called_available_without_access(shop, release, basic_registr
     assert deployment["usable"] is None
     assert "available" not in deployment["usable_reason"].lower()
     incident_id = shop.declare_incident()
-    paths = [
-        "/",
-        "/services/",
-        "/services/shop/",
-        f"/incidents/{incident_id}/",
-        f"/rollbacks/new/?incident={incident_id}",
-    ]
+    assert "data-next-step" not in shop.get_page(f"/incidents/{incident_id}/"), "it has no evidence"
+    paths = ["/", "/services/", "/services/shop/", f"/rollbacks/new/?incident={incident_id}"]
     for path in paths:
         page = unescape(shop.get_page(path))
         assert "image not confirmed" in page or deployment["usable_reason"] in page, path
