@@ -134,7 +134,7 @@ def test_older_target_is_no_default_but_can_be_selected(scenario, project):
     checks = api.post("/api/v1/services/portal/environments/production/readiness").json()["checks"]
     refusal = next(check for check in checks if check["name"] == "target")
     assert refusal["message"].startswith("No target is suggested. ")
-    assert refusal["fix"]["instruction"].startswith("Deploy a fix")
+    assert refusal["fix"]["instruction"].endswith("select a target explicitly.")
     assert "To v2.30.4" not in browser.get("/").content.decode()
     url = f"/api/v1/incidents/{scenario.incident.pk}/rollbacks"
     body = {"playbook": "only-hosting"}

@@ -76,7 +76,7 @@ def test_escalation_and_repeat_give_the_present_state(team):
         skip_minutes(minutes)
         run_workers()
     assert "This is repeat 1" in mail.outbox[-1].body
-    assert "“orders” is down" in mail.outbox[-1].body
+    assert "“orders” is failing. It is down" in mail.outbox[-1].body
 
 
 def test_queued_page_describes_the_environment_as_it_is_when_sent(team):
@@ -192,7 +192,7 @@ def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged
     run_workers()
 
     assert Page.objects.triggered().get(incident=None).failure == Failure.objects.get(ended_at=None)
-    assert any("“orders” is down" in email.body for email in mail.outbox if email.to == [team.primary.email])
+    assert any("“orders” is failing. It is down" in email.body for email in mail.outbox if email.to == [team.primary.email])
 
 
 @pytest.mark.parametrize("change", [{"notifies_outages": False}, {"kind": "staging"}])

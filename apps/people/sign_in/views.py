@@ -70,6 +70,12 @@ class SignInView(LoginView):
 login = SignInView.as_view()
 
 
+class PasswordResetView(allauth.PasswordResetFromKeyView):
+    """Leaves out allauth's transaction, because hashing is slow. The adapter's `set_password` is atomic."""
+
+    form_valid = allauth.PasswordResetFromKeyView.form_valid.__wrapped__
+
+
 @never_cache
 @sensitive_post_parameters("password", "code", "credential")
 @require_http_methods(["GET", "POST"])

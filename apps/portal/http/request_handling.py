@@ -15,9 +15,10 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from asgiref.sync import sync_to_async
+from django.core.exceptions import BadRequest
 from django.core.handlers.asgi import ASGIHandler
 from django.db import connections
-from django.http import HttpRequest, JsonResponse
+from django.http import HttpRequest, HttpResponseBadRequest, JsonResponse
 from django.http.response import HttpResponseBase
 
 from apps.core.base_path import is_runner_path, with_base_path, without_base_path
@@ -43,6 +44,13 @@ class ThreadPoolHandler(ASGIHandler):
     def load_middleware(self, is_async: bool = False) -> None:
         """Load the middleware in synchronous mode, for `get_response()`."""
         super().load_middleware(is_async=False)
+
+    def create_request(self, scope: Any, body_file: Any) -> Any:
+        """Answer an invalid Content-Type header with 400. Django's ASGI handler lets that error escape."""
+        try:
+            return super().create_request(scope, body_file)
+        except BadRequest:
+            return None, HttpResponseBadRequest()
 
     async def get_response_async(self, request: HttpRequest) -> HttpResponseBase:
         """Run Django's synchronous `get_response()` in a thread. Remote job runners and users have separate pools."""

@@ -4,7 +4,7 @@ import pytest
 
 from apps.detection.monitors import watch_polling, watches
 from apps.detection.monitors.trigger import OFF, MetricReading
-from apps.health.conditions import TriggerFigures, list_open_conditions
+from apps.health.conditions import list_open_conditions
 from apps.releases.tracking import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
@@ -33,7 +33,7 @@ def test_only_a_reading_within_the_threshold_is_a_recovery(watch, condition, mon
 @pytest.mark.parametrize("change", ["switched off", "monitoring ended", "release replaced"])
 def test_condition_ends_without_waiting_for_a_reading(calm_scenario, watch, condition, change):
     if change == "switched off":
-        watches.set_mode(watch, by=calm_scenario.rae, key=TriggerFigures.from_condition(condition).key, mode=OFF)
+        watches.set_mode(watch, by=calm_scenario.rae, key=condition.subject.split(":")[1], mode=OFF)
     elif change == "monitoring ended":
         watches.end(watch, by=calm_scenario.rae)
     else:
