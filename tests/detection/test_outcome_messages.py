@@ -281,7 +281,7 @@ def test_chat_gets_the_alarm_instead_of_the_notice(calm_scenario, watch, pre_app
     fail(calm_scenario.bad)
     respond(calm_scenario.environment)
     consume_events()
-    posts = Notification.objects.filter(connection__provider="slack", text__contains=REASON)
+    posts = Notification.objects.filter(connection__provider="slack", text__contains="failed verification.")
     assert "RB-1" in posts.get().text
 
 

@@ -116,7 +116,7 @@ def check_target(run, page, sent_versions):
 
 def check_risks(case, run, page, sent_versions):
     """Approvers accept a migration or a loss exactly if the run goes back beyond the release that brought it."""
-    for text in (" ".join([*run["losses"], *run["risks"]]), page.text):
+    for text in (" ".join([*run["losses"], *run["risks"]]), page.find(**{"data-part": "risks"}).text):
         for statement, release in ((MIGRATION, case.migrating_version), (LOSS, case.lossy_version)):
             is_expected = precedes(sent_versions, release)
             assert (statement in text) == is_expected, f"“{statement}” of {release}, and {sent_versions}: {text}"
