@@ -32,6 +32,7 @@ from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, run_to_gate
 from tests.support.clients import sign_in
 
 MAX_QUERIES = 48
+MAX_APPROVAL_QUERIES = 57  # the panel also states the environment's present state
 
 SMALL_PLAYBOOK = """
 version: 1
@@ -70,7 +71,7 @@ def test_page_query_count_is_bounded_before_and_after_run(
 ) -> None:
     browser = sign_in(scenario.ava)
     browser.get(rollback_url(pending_rollback))
-    with django_assert_max_num_queries(MAX_QUERIES):
+    with django_assert_max_num_queries(MAX_APPROVAL_QUERIES):
         assert browser.get(rollback_url(pending_rollback)).status_code == 200
     scenario.run(scenario.approve(pending_rollback))
     assert pending_rollback.state != "awaiting_approval"

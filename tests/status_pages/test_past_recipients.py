@@ -478,6 +478,6 @@ def test_unchanged_topics_are_not_due(maintenance, incident, ian):
 def test_subscribers_who_need_no_notice_are_not_loaded(ada, incident, billing, ian):
     publish(incident, ian)
     scope.add_environments(incident, [billing], by=ian)
-    with patch.object(Subscription, "from_db", wraps=Subscription.from_db) as load:
+    with patch.object(Subscription, "__init__", autospec=True, side_effect=Subscription.__init__) as load:
         assert incident_notices.notify_past_recipients() == 0
     load.assert_not_called()

@@ -155,7 +155,8 @@ def test_panel_names_the_failing_environment(fleet):
     fleet.eu.refresh_from_db()
     record_probe_round(fleet.eu, failures=20)
     reports = get_page(browser, url).context["reports"]
-    assert [environment for environment, report in reports if report.observed] == [fleet.eu]
+    failing = [environment for environment, report in reports for row in report.observed if row.kind == "checks"]
+    assert failing == [fleet.eu]
 
 
 def test_each_approver_decides_once_on_the_group_page(fleet):

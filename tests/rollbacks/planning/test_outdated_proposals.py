@@ -72,8 +72,8 @@ def test_outdated_proposal_is_not_offered_until_its_plan_is_updated(scenario, pr
     assert (body["state"], body["outdated"]) == ("awaiting_approval", True)
     assert groups.OUTDATED_LABEL in watching.run_lines(body)[0]
     browser, update_url = sign_in(scenario.rae), reverse("rollbacks:create_plan", args=[proposal.pk])
-    for subject in (proposal, scenario.incident):
-        assert update_url in browser.get(subject.get_absolute_url()).text
+    assert proposal.get_absolute_url() in browser.get(scenario.incident.get_absolute_url()).text
+    assert update_url in browser.get(proposal.get_absolute_url()).text
 
     browser.post(update_url)
     assert scenario.approve(Rollback.objects.get()).approved_at

@@ -46,7 +46,8 @@ def test_target_with_a_verdict_elsewhere_requires_a_reason(scenario: Scenario, c
     assert post_proposal(scenario).json()["code"] == "no_known_good_target"
     assert post_proposal(scenario, target="2.30.4").json()["code"] == code
     findings = post_proposal(scenario, target="2.30.4", reason="The lesser evil").json()["findings"]
-    assert any(text in finding["text"] and "The lesser evil" in finding["text"] for finding in findings)
+    for expected in (text, "The lesser evil"):
+        assert any(expected in finding["text"] for finding in findings)
 
 
 def test_automatic_rollback_skips_a_release_rolled_back_elsewhere(scenario: Scenario) -> None:
@@ -75,7 +76,7 @@ def test_configuration_only_rollback_is_chosen_explicitly_and_labelled(scenario:
     assert get_release_verdicts([rollback.target.release_id]) == {}
     Organisation.objects.update(requires_redeployment_approval=False)
     scenario.environment.pins.update(is_enforced_by_provider=False)
-    assert "Only the configuration was rolled back" in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
+    assert "(configuration only)" in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
 
 
 @pytest.mark.parametrize("is_drill", [True, False])

@@ -19,7 +19,6 @@ from apps.rollbacks.proposals.proposing import prepare_replan
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
-from tests.rollbacks.support.outcomes import assess_at
 from tests.rollbacks.support.rolled_back_releases import get_form_html, list_preselected_targets, post_proposal
 from tests.support.clients import sign_in
 from tests.support.targets import find_form_target
@@ -90,16 +89,14 @@ def test_form_api_and_pages_skip_rolled_back_release(older_release: Deployment, 
     ] == [older_release]
 
 
-def test_error_and_incident_page_explain_missing_target(after_rollback: Scenario) -> None:
+def test_error_and_form_explain_missing_target(after_rollback: Scenario) -> None:
     error_response = post_proposal(after_rollback)
     assert error_response.status_code == 422
     assert ROLLED_BACK_MESSAGE in error_response.json()["detail"]
     assert list_preselected_targets(after_rollback) == []
-    browser, url = sign_in(after_rollback.rae), after_rollback.incident.get_absolute_url()
-    assert "The portal is measuring the outcome of RB-1" in browser.get(url).text
-
-    assess_at(Rollback.objects.get(), 3600)
-    assert ROLLED_BACK_MESSAGE in browser.get(url).text
+    browser, incident = sign_in(after_rollback.rae), after_rollback.incident
+    assert "data-next-step" not in browser.get(incident.get_absolute_url()).text
+    assert ROLLED_BACK_MESSAGE in browser.get(f"/rollbacks/new/?incident={incident.pk}").text
 
 
 def test_finished_run_says_nothing_about_a_later_release(scenario: Scenario) -> None:

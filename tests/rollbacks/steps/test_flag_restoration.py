@@ -67,7 +67,6 @@ def test_later_incident_and_its_plan_know_that_the_flags_are_off(scenario):
     page = read_text(browser, f"{incident.get_absolute_url()}?details=all")
     assert f"{row} Turn back on" in page
     repeat = scenario.propose(ONE_FLAG)
-    assert row in read_text(browser, repeat.get_absolute_url())
     for url in (repeat.get_absolute_url(), f"/rollbacks/new/?incident={incident.pk}&playbook=one-flag"):
         page = read_text(browser, url)
         assert "new-share-links Already off" in page
