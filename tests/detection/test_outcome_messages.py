@@ -46,7 +46,7 @@ from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import REPORTS_TRIGGER
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
-from tests.detection.support.failed_verification import REASON, add_person, fail
+from tests.detection.support.failed_verification import add_person, fail
 from tests.detection.support.messages import list_message_kinds, queue_messages
 from tests.detection.support.response import respond
 from tests.health.support.rounds import save_round

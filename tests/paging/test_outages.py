@@ -192,7 +192,9 @@ def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged
     run_workers()
 
     assert Page.objects.triggered().get(incident=None).failure == Failure.objects.get(ended_at=None)
-    assert any("“orders” is failing. It is down" in email.body for email in mail.outbox if email.to == [team.primary.email])
+    assert any(
+        "“orders” is failing. It is down" in email.body for email in mail.outbox if email.to == [team.primary.email]
+    )
 
 
 @pytest.mark.parametrize("change", [{"notifies_outages": False}, {"kind": "staging"}])

@@ -11,6 +11,7 @@ from playwright.sync_api import Locator, Page, expect
 
 from apps.accounts.models import Person
 from apps.deployments.models import Service
+from apps.incidents.lifecycle import resolve
 from apps.playbooks.models import Playbook
 from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page
@@ -139,6 +140,7 @@ def test_pause_needs_a_confirmation_and_an_enabled_button(scenario: Scenario, pa
 
 
 def test_service_and_playbook_actions_come_first_only_for_their_verb(scenario: Scenario, page: Page) -> None:
+    resolve(scenario.incident, by=scenario.rae)  # or the state panel's shorter “Roll back” stands for the same link
     open_as(page, scenario.rae, f"/playbooks/{Playbook.objects.filter(published__isnull=False)[0].slug}/")
     choose(page, "print")
     expect(page).to_have_url(re.compile("/print/"))

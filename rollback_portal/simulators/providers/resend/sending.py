@@ -173,13 +173,13 @@ def _require_verified_sender(world: World, slug: str, sender: str) -> None:
         raise api_error(403, "validation_error", message)
 
 
-def _require_daily_quota(world: World, slug: str, emails: Sequence[object]) -> None:
+def _require_daily_quota(world: World, slug: str, emails: Sequence[Any]) -> None:
     """Raise a 429 if these emails would exceed the team's quota, which counts recipients over the last 24 hours."""
     quota = world.settings("resend")["daily_quota"]
     if not quota:  # unlimited
         return
     window_start = world.now() - 24 * 3600
-    recent_emails: list[dict[str, Any]] = [
+    recent_emails = [
         record["sent"]  # the payload as the client submitted it
         for record in world.state("resend")["mails"].values()
         if record["team"] == slug and record["at"] > window_start
