@@ -36,6 +36,8 @@ def test_memory_error_at_thread_start_exits_process() -> None:
 
 def test_forked_process_inherits_watcher() -> None:
     result = run_script("""
+import warnings
+warnings.simplefilter("ignore", DeprecationWarning)  # for a fork while the watchdog's thread runs
 child = os.fork()
 if not child:
     WithoutMemory().start()

@@ -23,7 +23,6 @@ from apps.health.conditions.signals import (
     TriggerFigures,
     VerificationFigures,
 )
-from apps.health.conditions.spans import FailureSpan, find_span, select_worsened
 from apps.health.conditions.store import (
     Lapse,
     Sighting,

@@ -24,7 +24,7 @@ from apps.deployments.models import (
     RunPurpose,
     build_purpose_filter,
 )
-from apps.health.conditions import FailureSpan, find_span, list_conditions, select_worsened
+from apps.health.failure_spans import FailureSpan, find_span, select_worsened
 from apps.health.models import Condition
 from apps.health.run_outcome import RunOutcome, match_made_worse
 from apps.rollbacks.models.groups import RollbackGroup
@@ -332,6 +332,8 @@ class Rollback(OrganisationRow):
         since = adjust_time(self.first_call_at or self.approved_at or self.proposed_at)
         conditions = self.prefetched_conditions
         if conditions is None:
+            from apps.health.conditions import list_conditions  # too slow to import with the models
+
             conditions = list_conditions([self.environment_id], since)[self.environment_id]
         return [row for row in conditions if row.is_open or row.last_seen_at > since]
 

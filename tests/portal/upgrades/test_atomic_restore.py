@@ -82,9 +82,9 @@ def test_newer_database_can_be_backed_up_and_replaced(server: ExternalPostgres, 
 
 
 def test_failing_migration_changes_nothing(server: ExternalPostgres) -> None:
-    execute(server, "UPDATE django_migrations SET app = 'hidden' WHERE app = 'health'")  # its columns exist
+    execute(server, "UPDATE django_migrations SET app = 'hidden' WHERE name = '0006_release_times'")  # it has run
     unmigratable_backup = create_backup(server, "unmigratable.tar")
-    execute(server, "UPDATE django_migrations SET app = 'health' WHERE app = 'hidden'")
+    execute(server, "UPDATE django_migrations SET app = 'postmortems' WHERE app = 'hidden'")
     assert_refused(server, unmigratable_backup, "Could not restore")
 
 
