@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import ssl
-import sys
 import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -66,10 +65,10 @@ def create_context(ca_pem: str) -> ssl.SSLContext:
 def load_client_certificate(context: ssl.SSLContext, pem: str) -> None:
     """Load a certificate chain and its unencrypted private key. Raises OSError, which includes ssl.SSLError.
 
-    The `ssl` module loads keys only from a path. On Linux, that is an in-memory file; elsewhere, a private temporary
-    file. The empty password stops OpenSSL from prompting for one.
+    The `ssl` module loads keys only from a path. If possible, that is an in-memory file, and otherwise a private
+    temporary one. The empty password stops OpenSSL from prompting for one.
     """
-    if sys.platform == "linux":
+    if hasattr(os, "memfd_create"):  # some builds for Linux lack it
         with open(os.memfd_create("client-certificate"), "wb", buffering=0) as memory_file:
             memory_file.write(pem.encode())
             context.load_cert_chain(f"/proc/self/fd/{memory_file.fileno()}", password="")
