@@ -62,7 +62,8 @@ def test_colleague_replaces_an_outdated_proposal(scenario, second_operator, caus
 
     url = find_replacement_url(second_operator, rollback.get_absolute_url())
     assert url
-    assert url == find_replacement_url(second_operator, f"/incidents/{scenario.incident.pk}/")
+    incident_url = find_replacement_url(second_operator, f"/incidents/{scenario.incident.pk}/")
+    assert incident_url == (None if cause == "release" else url), "after a new release, it shows the present state"
     assert ("again=" in url) == (cause != "bad target")
     assert sign_in(second_operator).get(url).status_code == 200
     auditor = PersonFactory(organisation=scenario.organisation, roles=["auditor"])
