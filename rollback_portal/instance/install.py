@@ -52,7 +52,7 @@ PIP_ARGUMENTS = (
     "--progress-bar=off",
 )
 # Like pip, look for the pinned version in every index. The hashes rule out dependency confusion.
-UV_ARGUMENTS = ("pip", "install", *LOCK_OPTIONS, "--no-config", "--system-certs", "--index-strategy=unsafe-first-match")
+UV_ARGUMENTS = ("pip", "install", *LOCK_OPTIONS, "--no-config", "--system-certs", "--index-strategy=unsafe-best-match")
 # Only pip's parser knows the precedence of its files and variables. If this private API changes, pip installs.
 PIP_SETTINGS_SCRIPT = """
 import json, os, sys
