@@ -13,7 +13,8 @@ def test_main_actions_are_on_first_screen_and_draft_survives(cast: DemoUsers) ->
     page = cast.open("incident-commander", "/incidents/", phone=True)
     page.set_viewport_size({"width": 360, "height": 740})
     page.get_by_role("link", name="Share links fail for agencies").first.click()
-    expect(page.locator("#state-heading")).to_be_in_viewport(ratio=1)
+    first_heading = page.locator("#decision, #environment-state").get_by_role("heading").first
+    expect(first_heading).to_be_in_viewport(ratio=1)
     menu = page.get_by_label("More actions")
     expect(menu).to_be_in_viewport(ratio=1)
     assert fits_viewport_width(page)
