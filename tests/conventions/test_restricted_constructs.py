@@ -41,6 +41,7 @@ LOCAL_IMPORT_MODULES = {
     "rollback_portal/sdk/shared/google_cloud.py": "google-auth is loaded only for connections to Google Cloud",
     "apps/rollbacks/management/commands/freeze.py": "the freeze takes effect before the planner loads",
     "apps/databases/models.py": "every process loads the models, but few need the SDK",
+    "apps/rollbacks/models/runs.py": "every process loads the models, but few need the conditions' writers",
     "apps/portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
     "rollback_portal/celery.py": "models can be imported only after django.setup()",
     "apps/approvals/rules/self_approvers.py": "the token command must start without loading the adapters",
