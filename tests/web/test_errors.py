@@ -116,7 +116,8 @@ def test_database_outage_returns_503_and_reports_outcome_unknown(url: str) -> No
 def test_transaction_that_postgres_timed_out_returns_503() -> None:
     try:
         with transaction.atomic(), connection.cursor() as cursor:
-            cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 1")
+            # If the error arrived with this statement's result, libpq would consume it as a notice.
+            cursor.execute("SET LOCAL idle_in_transaction_session_timeout = '1s'")
             assert select.select([connection.connection.fileno()], [], [], 30)[0]  # Postgres has ended the session
             cursor.execute("SELECT 1")
     except DatabaseError as error:
