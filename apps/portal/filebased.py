@@ -10,4 +10,5 @@ UNWRAPPED = email.policy.default.clone(max_line_length=998)  # the limit of RFC 
 
 class EmailBackend(filebased.EmailBackend):
     def write_message(self, message: EmailMessage) -> None:
-        self.stream.write(message.message(policy=UNWRAPPED).as_bytes() + b"\n" + b"-" * 79 + b"\n")  # type: ignore[arg-type]
+        content = message.message(policy=UNWRAPPED).as_bytes() + b"\n" + b"-" * 79 + b"\n"
+        self.stream.write(content)  # type: ignore[arg-type]  # django-stubs has the console backend's text stream
