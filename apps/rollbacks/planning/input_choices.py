@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
+from apps.databases.sources import DATABASE_ROLES
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import ActionStep, CheckStep, Definition
 from apps.providers import registry
@@ -16,6 +19,7 @@ from apps.providers.permissions import may_query
 from apps.releases.identity import ReleaseIdentity
 from apps.rollbacks.planning.flag_states import fetch_flag_states
 from apps.rollbacks.planning.promotion import find_rolled_back_release
+from apps.rollbacks.planning.restore_times import SchemaHistory, list_restore_times, load_schema_history
 from rollback_portal.sdk.capabilities.backups import SupportsBackups
 from rollback_portal.sdk.capabilities.choices import Choice, SupportsChoices
 from rollback_portal.sdk.capabilities.commits import SupportsCommitComparison
@@ -24,7 +28,6 @@ from rollback_portal.sdk.contract import Action, Check, Parameter, ProviderError
 from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
 
 MAX_DEPLOYMENTS = 20
-RESTORE_MARGIN = timedelta(minutes=1)
 
 
 @dataclass(frozen=True)
@@ -46,6 +49,7 @@ class ChoiceListing:
     release_values: Sequence[str] = ()
     problem: str = ""
     is_rolled_back: bool = False  # `release_values` came with the releases that were rolled back instead
+    schema_history: SchemaHistory | None = None  # of the database that the choices restore
 
 
 def find_choice_sources(environment: Environment, definition: Definition) -> dict[str, ChoiceSource]:
@@ -92,7 +96,13 @@ def fetch_choices(
     try:
         match source.kind:
             case ResourceKind.RESTORE_TIME:
-                return ChoiceListing(_list_restore_times(live, incident_started_at))
+                history = load_schema_history(environment, source.connection)
+                shows_names = bool(may(by, SEE_INTERNAL, environment))
+                times = list_restore_times(history, live, incident_started_at, shows_names=shows_names)
+                return ChoiceListing(times, schema_history=history)
+            case ResourceKind.BACKUP if source.role in DATABASE_ROLES:
+                history = load_schema_history(environment, source.connection)
+                return ChoiceListing(_fetch_from_provider(source), schema_history=history)
             case ResourceKind.DEPLOYMENT | ResourceKind.COMMIT | ResourceKind.MIGRATION:
                 return ChoiceListing(_list_from_deployments(environment, source.kind))
             case ResourceKind.MERGED_PULL_REQUEST:
@@ -185,15 +195,3 @@ def _list_from_deployments(environment: Environment, kind: ResourceKind) -> list
         elif deployment.commit:
             choices.setdefault(deployment.commit, replace(choice, value=deployment.commit))
     return list(choices.values())
-
-
-def _list_restore_times(live: Deployment | None, incident_started_at: datetime | None) -> list[Choice]:
-    """Suggest times for a point-in-time restore, latest first. Planning checks the provider's restore window."""
-    events = {live.released_at: f"Just before {live.version} was released"} if live else {}
-    if incident_started_at:
-        events[incident_started_at] = "Just before the incident started"
-    details = {time.astimezone(UTC).replace(microsecond=0) - RESTORE_MARGIN: text for time, text in events.items()}
-    return [
-        Choice(f"{time:%Y-%m-%dT%H:%M:%SZ}", detail=details[time], timestamp=time)
-        for time in sorted(details, reverse=True)
-    ]

@@ -138,6 +138,7 @@ def render_choices(request: Request, picker: Picker | None, started_at: datetime
         "more_rows": rows[MAX_VISIBLE_ROWS:],
         "is_truncated": len(rows) == MAX_CHOICES,
         "problem": listing.problem,
+        "schema_history": listing.schema_history,
         "is_rolled_back": listing.is_rolled_back,
         "live": live,
         "started_at": started_at,

@@ -13,12 +13,16 @@ from playwright.sync_api import expect
 from apps.accounts.grants import create_group, sync_permissions
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import PROPOSE, SEE, SEE_INTERNAL
+from apps.databases.models import SchemaSource
+from apps.databases.observed_changes import append_change
+from apps.databases.reading import read_now
 from apps.deployments.models import Deployment, EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.connections import load_config
 from apps.providers.registry import get_provider
 from apps.rollbacks.models import Rollback
 from rollback_portal.adapters.github.client import get_json
+from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
@@ -30,6 +34,7 @@ pytestmark = pytest.mark.core
 
 __all__ = ["scenario"]
 
+SCHEMA_WARNING = "May include the latest schema change"
 PLAYBOOK = """
 version: 1
 slug: %s
@@ -80,7 +85,7 @@ def list_values(response):
         ("hosting", "vercel", "hosting.redeploy", "deployment", "text", "v2.31.0 (live)"),
         ("paging", "pagerduty", "paging.resolve", "incident", "text", "#411 "),
         ("backend", "convex", "backend.import_snapshot", "snapshot", "text", "Latest before the incident"),
-        ("database", "neon", "database.restore", "time", "time", "Just before the incident started"),
+        ("database", "neon", "database.restore", "time", "time", "A minute before the incident’s start time"),
     ],
 )
 def test_parameter_decides_the_choices(scenario, role, provider, use, parameter, kind, expected):
@@ -140,6 +145,26 @@ def test_snapshots_are_placed_relative_to_the_incident(scenario):
     _, latest_axis, earlier_axis, *_ = response.context["axes"]
     assert 0 < earlier_axis.selection < earlier_axis.incident < latest_axis.selection < 100
     assert earlier_axis.row.loss - latest_axis.row.loss == latest.made_at - earlier.made_at
+
+
+def test_restore_points_after_the_last_read_without_a_change_are_marked(scenario):
+    scenario.outside.update_settings("supabase", pitr=False)
+    latest, *_ = get_provider("supabase").backups(connect(scenario, "database", "supabase"))
+    url = publish(scenario, "database.restore_to_time", "time", "time")
+    assert "schema has not been read" in get_choices(scenario.rae, url).text
+
+    read_now(scenario.environment)
+    read_at = latest.made_at - timedelta(hours=1)
+    change = SchemaChange("column:public.orders.note", "column_removed", Severity.MAY_BREAK, "")
+    SchemaSource.objects.update(recent_changes=append_change([], [change], read_at, scenario.bad.released_at))
+    response = get_choices(scenario.rae, url)
+    assert response.context["rows"][0].choice.timestamp == read_at.replace(microsecond=0)
+    assert "Schema last read without the change to orders.note" in response.text
+    assert "was released" not in response.text
+    assert "checked" not in response.text
+    assert response.text.count(SCHEMA_WARNING) == 1  # on the incident's time
+    backups = get_choices(scenario.rae, publish(scenario, "database.restore_backup", "backup", "number"))
+    assert backups.text.count(SCHEMA_WARNING) == 1
 
 
 def test_form_does_not_wait_for_the_list_and_a_failure_is_reported(scenario):
