@@ -259,6 +259,15 @@ def test_missing_executable_yields_not_sent(
     assert "cannot execute" in " ".join(finding.message for finding in runner.check_connection(access))
 
 
+def test_connection_check_reports_only_what_it_found(
+    allow: Allow, runner: Provider, access: ConnectionConfig, tmp_path: Path
+) -> None:
+    allow("dump", "open('was-run', 'w'); raise SystemExit(1)", title="Dump")
+    messages = {finding.code: finding.message for finding in runner.check_connection(access)}
+    assert messages["dump"] == "The executable and directory of “dump” (Dump) were found. The command was not run."
+    assert not (tmp_path / "was-run").exists()
+
+
 def test_revoked_permit_prevents_start(
     allow: Allow, runner: Provider, access: ConnectionConfig, tmp_path: Path
 ) -> None:

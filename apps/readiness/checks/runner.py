@@ -22,6 +22,7 @@ from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, classify_failure
 from rollback_portal.sdk.contract import Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
+from rollback_portal.sdk.runners import JobKind
 from rollback_portal.text import join_names
 
 
@@ -119,6 +120,9 @@ def _describe_passed(states: list[ConnectionState]) -> str:
         subject = f"The runners {join_names(unique_names, 'and')} are"
     else:
         subject = f"The runner {unique_names[0]} is"
+    command_names = [f"“{state.connection.name}”" for state in states if state.provider.runner_kind == JobKind.COMMAND]
+    if command_names:  # no test shows whether a command can reach what it needs, such as a database or Docker
+        return f"{subject} online. This check does not run the commands of {join_names(command_names)}."
     is_tested = all(_has_access_test(state) for state in states)
     return f"{subject} online and passed the access test." if is_tested else f"{subject} online."
 

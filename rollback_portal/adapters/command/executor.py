@@ -91,7 +91,8 @@ class CommandExecutor(ABC):
                 findings.append(Finding("error", problem, name))
             else:
                 title = self.summarise(name).title
-                findings.append(Finding("ok", f"“{name}” ({title}) is ready to run.", name))
+                message = f"The executable and directory of “{name}” ({title}) were found. The command was not run."
+                findings.append(Finding("ok", message, name))
         return findings
 
     def format_output(self, output: str) -> list[str]:
