@@ -91,6 +91,11 @@ def track_repairs(
     return [applied.as_json() for applied in tracked if not _is_restored(present, applied, changed_keys)]
 
 
+def filter_in_effect(records: list[Any], restored: CatalogueSnapshot) -> list[Any]:
+    """Return `SchemaSource.applied_repairs` after a restore, which repairs nothing but can remove a repair."""
+    return [record for record in records if _is_in_effect(AppliedRepair.from_json(record).repair, restored)]
+
+
 def _is_restored(present: CatalogueSnapshot, applied: AppliedRepair, changed_keys: Set[str]) -> bool:
     """Return whether the database has a target's own schema and history again, which leaves nothing to undo.
 

@@ -237,6 +237,12 @@ def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[U
     return evidence
 
 
+def assess_changes(changes: Sequence[SchemaChange], target: Deployment) -> tuple[AssessedChange, ...]:
+    """Apply the target's exemptions to changes in any schema, such as a restore point's."""
+    exemptions = SchemaExemption.objects.filter(environment=target.environment_id).select_related("deployment")
+    return _assess_changes([DatabaseChanges(changes)], _filter_applicable(exemptions, target))
+
+
 def _list_baseline_gaps(results: dict[Database, DatabaseChanges]) -> list[Gap]:
     """Return the results' gaps. A second route to a database lacks the older baselines, and does not need them."""
     conclusive = [database for database, result in results.items() if result.gap is None]
@@ -275,7 +281,7 @@ def _compare_targets(
         return {target.pk: DatabaseChanges(gap=Gap.NOT_READ) for target in targets}
     stored = SchemaBaseline.objects.filter(environment=replaced.environment_id, database_key=database.key)
     baselines = list(stored.select_related("live_period__deployment").order_by("taken_at"))
-    baselines_by_target = {target.pk: _select_baseline(baselines, target) for target in targets}
+    baselines_by_target = {target.pk: select_baseline(baselines, target) for target in targets}
     changes_by_snapshot = _load_changes_by_snapshot(database, baselines_by_target.values())
 
     is_read_up_to_date = _is_read_up_to_date(database.read_at, baselines, replaced)
@@ -286,7 +292,7 @@ def _compare_targets(
     }
 
 
-def _select_baseline(baselines: Iterable[SchemaBaseline], target: Deployment) -> SchemaBaseline | None:
+def select_baseline(baselines: Iterable[SchemaBaseline], target: Deployment) -> SchemaBaseline | None:
     """Return the earliest baseline of the target's code. A later one may have been taken on a newer schema."""
     usable = (baseline for baseline in baselines if baseline.status != BaselineStatus.SUPERSEDED)
     return next((baseline for baseline in usable if has_same_code(baseline.live_period.deployment, target)), None)

@@ -47,6 +47,7 @@ class SchemaSource(OrganisationRow):
     unreachable_since = models.DateTimeField(null=True)  # until a read succeeds
     recent_changes = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
     applied_repairs = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
+    last_restore = models.TextField(blank=True, default="", db_default="")  # its safety copy's ID, at the last read
     gate_passed_at = models.DateTimeField(null=True)
     gate_pass_count = models.PositiveSmallIntegerField(default=0, db_default=0)  # since a release last went live
     gate_deployment_ids = ArrayField(models.UUIDField(), default=list, db_default=[])
@@ -110,6 +111,21 @@ class SchemaComparison(OrganisationRow):
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["earlier", "present"], name="one_comparison_per_snapshot_pair")]
+
+
+class PointCatalogue(OrganisationRow):
+    """The schema of an environment's restore points that have this digest. It is deleted with the last of them."""
+
+    environment = TenantForeignKey(
+        "deployments.Environment", related_name="point_catalogues", on_delete=models.CASCADE, db_index=False
+    )
+    schema_digest = models.TextField()
+    snapshot = TenantForeignKey(SchemaSnapshot, related_name="point_catalogues")
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["environment", "schema_digest"], name="one_catalogue_per_schema_digest")
+        ]
 
 
 class ExemptionKind(models.TextChoices):

@@ -26,7 +26,7 @@ from apps.core.task_isolation import (
     start_thread,
 )
 from apps.databases import baselines, events, observed_changes, outages, schedule, snapshots
-from apps.databases.applied_repairs import track_repairs
+from apps.databases.applied_repairs import filter_in_effect, track_repairs
 from apps.databases.baselines import BaselineUpdate, SchemaReading
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings, get_database_key, get_engines
@@ -128,15 +128,14 @@ def _read_and_store(lease: Lease[SchemaSource], environments: QuerySet[Environme
     ids_before_read = list(open_periods.values_list("pk", flat=True))
     started_at = timezone.now()
     # Only the host of a hosted database is known to report a release before it has run its start-up migrations.
-    hosted_environments = list(environments.all()) if source.hosted_name else []
-    starting_ids = [row.pk for row in hosted_environments if baselines.is_starting(row, started_at)]
+    polled = [row for row in environments.all() if source.hosted_name or row.host_state.restore_points]
+    starting_ids = [row.pk for row in polled if source.hosted_name and baselines.is_starting(row, started_at)]
     catalogue = _read_catalogue(source)
     snapshot_id = snapshots.store_snapshot(source.organisation_id, catalogue)
     database_key = get_database_key(source.connection, source.hosted_name)
     reading = SchemaReading(database_key, snapshot_id, started_at, source.gate_deployment_ids, starting_ids)
     if snapshot_id != source.snapshot_id:  # a release may have started and migrated since the last poll
-        for environment in hosted_environments:
-            poll_host_now(environment, within_seconds=HOST_TIMEOUT_SECONDS)
+        polled = [poll_host_now(environment, within_seconds=HOST_TIMEOUT_SECONDS) for environment in polled]
 
     # Attribute the schema only to releases that were live both before and after the read.
     still_open_periods = open_periods.filter(pk__in=ids_before_read)
@@ -151,19 +150,29 @@ def _read_and_store(lease: Lease[SchemaSource], environments: QuerySet[Environme
     # `source` still holds the values from before this read.
     is_same_database = source.database_key == reading.database_key
     has_schema_changed = is_same_database and source.snapshot_id != snapshot_id
+    last_restore = _get_last_restore(polled) or source.last_restore
     if not is_same_database:
         source.recent_changes = []
         source.applied_repairs = []
+    elif has_schema_changed and last_restore != source.last_restore:  # a restore is neither a migration nor a repair
+        source.applied_repairs = filter_in_effect(source.applied_repairs, catalogue)
     elif has_schema_changed and source.snapshot_id and source.read_at:
         changes = snapshots.list_changes(source.snapshot_id, catalogue)
         source.recent_changes = observed_changes.append_change(
             source.recent_changes, changes, source.read_at, started_at
         )
         source.applied_repairs = track_repairs(source.applied_repairs, source.snapshot_id, catalogue, earlier_ids)
+    source.last_restore = last_restore
     _store_success(lease, environments, reading, updates)
     if has_schema_changed:  # other connections to this database now have an outdated schema
         schedule.request_reads_of_same_database(source, snapshot_id)
     snapshots.delete_unused(source.organisation_id)
+
+
+def _get_last_restore(environments: Collection[Environment]) -> str:
+    """Return the ID of the safety copy that the latest restore has made, or ""."""
+    reports = (environment.host_state.restore_points for environment in environments)
+    return next((report.last_restore.safety_copy for report in reports if report and report.last_restore), "")
 
 
 def _read_catalogue(source: SchemaSource) -> CatalogueSnapshot:
@@ -202,6 +211,7 @@ def _store_success(
         unreachable_since=None,
         recent_changes=source.recent_changes,
         applied_repairs=source.applied_repairs,
+        last_restore=source.last_restore,
     )
     if not is_stored:  # another worker has taken over the lease
         return

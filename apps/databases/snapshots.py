@@ -101,4 +101,4 @@ def delete_unused(organisation_id: UUID) -> None:
     )
     SchemaComparison.objects.filter(present__in=outdated_snapshots).delete()
     # Keep a snapshot that is, or may become, the record of the schema that a past release ran on (its baseline).
-    outdated_snapshots.filter(baselines=None, candidate_baselines=None).only("pk").delete()
+    outdated_snapshots.filter(baselines=None, candidate_baselines=None, point_catalogues=None).only("pk").delete()

@@ -78,7 +78,10 @@ class ReadinessTarget(Schema):
 class ReadinessNextStep(Schema):
     """What people are advised to do now. The portal's pages and messages give the same advice."""
 
-    advice: Advice = Field(description="`follow_suggestion`: turn off flags. `monitor`: resolve the incident.")
+    advice: Advice = Field(
+        description="`follow_suggestion`: turn off flags. `monitor`: resolve the incident. `restore_database`: propose "
+        "`target` with that field."
+    )
     title: str
     explanation: str = Field(description="The observation that justifies the step, and the step, in whole sentences.")
     run_id: UUID | None = Field(description="The rollback to wait for, review or undo.")
@@ -184,7 +187,10 @@ def _build_next_step(diagnosis: Diagnosis) -> ReadinessNextStep | None:
     if step is None:
         return None
     target = None
-    if step.advice in (Advice.ROLL_BACK, Advice.RESTORE_CONFIGURATION) and (rollback := diagnosis.choice.recommended):
+    rollback = diagnosis.choice.restore if step.advice is Advice.RESTORE_DATABASE else None
+    if step.advice in (Advice.ROLL_BACK, Advice.RESTORE_CONFIGURATION):
+        rollback = diagnosis.choice.recommended
+    if rollback:
         deployment, risk = rollback.target.deployment, rollback.risk
         target = ReadinessTarget(id=deployment.pk, version=deployment.version, risk=risk.message if risk else "")
     return ReadinessNextStep(

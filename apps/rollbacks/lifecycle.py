@@ -143,7 +143,7 @@ def _cancel_undone_run(run: Rollback, undo: Rollback) -> None:
     """Free the environment for an approved undo. The other members of the run's group are left alone."""
     step_requests.lock_open_requests(run)
     if permissions.can_cancel(lock_with_approval_request(run)):
-        cancel(run, by=SYSTEM, reason=f"It made things worse, and {undo.reference} undoes it.")
+        cancel(run, by=SYSTEM, reason=f"{undo.reference} undoes it.")
 
 
 def reject(approval_request: ApprovalRequest, by: Person) -> None:

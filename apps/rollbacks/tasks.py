@@ -14,7 +14,7 @@ from apps.rollbacks.groups import coordinator
 from apps.rollbacks.lease import spool
 from apps.rollbacks.outcomes import effectiveness, target_trials
 from apps.rollbacks.outcomes.commits import fetching
-from apps.rollbacks.planning import approval_rules
+from apps.rollbacks.planning import approval_rules, point_retention
 from apps.rollbacks.progress import maintenance
 from apps.rollbacks.proposals import undo, withdrawal
 from apps.rollbacks.verification import follow_up_checks, row_count_baselines

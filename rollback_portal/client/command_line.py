@@ -76,7 +76,7 @@ COMMANDS: dict[str, Command[Any]] = {
         "List or change the environments that an incident affects.", incidents.affect, incidents.format_environments
     ),
     "propose": Command("Propose a rollback for an incident.", rollbacks.propose, rollbacks.format_proposal),
-    "undo": Command("Undo a rollback that made things worse.", rollbacks.undo, rollbacks.format_proposal),
+    "undo": Command("Undo a restore, or a rollback that made things worse.", rollbacks.undo, rollbacks.format_proposal),
     "approve": Command(
         "Approve or reject a pending approval request.", rollbacks.approve, rollbacks.format_vote_result
     ),
@@ -299,6 +299,7 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser, un
         help="one stage of a coordinated rollback; its environments run in parallel (repeat for each stage, in order)",
     )
     propose.add_argument("--repair-schema", action="store_true", help="add the SQL that lets the target insert rows")
+    propose.add_argument("--restore-database", action="store_true", help="also restore the target's restore point")
     propose.add_argument("--skip-hooks", action="store_true", help="start Compose services without pre_start hooks")
     propose.add_argument("--reason", help="reason for a target that was rolled back, is known bad or lacks an image")
     approve.add_argument(

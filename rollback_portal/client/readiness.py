@@ -50,6 +50,7 @@ class Decision(TypedDict):
 
 
 class Target(TypedDict):
+    id: str
     version: str
     risk: str
 
@@ -175,6 +176,8 @@ def _iter_next_step_lines(next_step: NextStep) -> Iterator[str]:
     yield f"Next step: {next_step['explanation']}"
     if target := next_step["target"]:
         yield f"  Target: {target['version']}. {target['risk']}".rstrip()
+        if next_step["advice"] == "restore_database":
+            yield "  " + format_command(f"portal propose --target {target['id']} --restore-database")
     if next_step["advice"] == "undo":
         yield "  " + format_command(f"portal undo {next_step['run_id']}")
 

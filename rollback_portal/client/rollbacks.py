@@ -62,8 +62,9 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
     inputs = _parse_inputs(args.input)
     if args.stage and args.repair_schema:
         raise UsageError("--repair-schema cannot be combined with --stage. Run the SQL manually.")
-    if args.stage and args.skip_hooks:
-        raise UsageError("--skip-hooks cannot be combined with --stage. Propose that environment's rollback alone.")
+    if args.stage and (args.skip_hooks or args.restore_database):
+        option = "--skip-hooks" if args.skip_hooks else "--restore-database"
+        raise UsageError(f"{option} cannot be combined with --stage. Propose that environment's rollback alone.")
     if args.stage:
         group_body = {"stages": groups.build_stages(args, inputs), "request_reason": args.why}
         group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", group_body)
@@ -82,6 +83,7 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
         "inputs": inputs,
         "request_reason": args.why,
         "repair_schema": args.repair_schema,
+        **({"restore_database": True} if args.restore_database else {}),  # an older portal rejects the field
         "skip_hooks": args.skip_hooks,
     }
     path = f"/incidents/{incident['id']}/rollbacks"

@@ -21,19 +21,33 @@ from rollback_portal.runner.protocol import (
     JobStatus,
     sign,
 )
+from rollback_portal.runner.recovery_protocol import (
+    ENABLE_RESTORE_POINTS_COMMAND,
+    RESTORE_POINTS_KEY,
+    DatabasePoint,
+    RecoveryOperation,
+    RestorePointReport,
+    RestoreProgress,
+)
 
 __all__ = [
     "AFTER_SWITCH_OUTPUT_KEY",
+    "ENABLE_RESTORE_POINTS_COMMAND",
     "MAX_JOB_SECONDS",
     "PROTOCOL_VERSION",
+    "RESTORE_POINTS_KEY",
     "AfterSwitchSummary",
     "ComposeDeployMode",
+    "DatabasePoint",
     "Job",
     "JobAttempt",
     "JobEnvelope",
     "JobKind",
     "JobResult",
     "JobStatus",
+    "RecoveryOperation",
+    "RestorePointReport",
+    "RestoreProgress",
     "RunnerChannel",
     "RunnerStatus",
     "sign",

@@ -8,6 +8,13 @@ from datetime import datetime, timedelta
 from typing import Any, Self
 
 from apps.core.clock import is_recent
+from rollback_portal.runner.recovery_protocol import (
+    RESTORE_POINTS_KEY,
+    DatabasePoint,
+    RestorePointReport,
+    RestoreProgress,
+)
+from rollback_portal.stored_json import parse_stored
 
 POLL_INTERVAL = timedelta(seconds=10)  # unless the provider's `min_poll_seconds` is longer
 MAX_HOST_REPORT_AGE = timedelta(minutes=2)  # a host report this recent overrides all other sources
@@ -57,6 +64,7 @@ class HostState:
     recent_restarts: Mapping[str, datetime]  # processes that came back up too recently to count as stable
     store_problems: Mapping[str, str]  # of the failing data stores, by name
     status_event: HostStatusEvent | None
+    restore_points: RestorePointReport | None  # None without the server administrator's consent
 
     @classmethod
     def from_stored(cls, stored: Mapping[str, Any]) -> Self:
@@ -88,6 +96,7 @@ class HostState:
             recent_restarts={name: datetime.fromisoformat(at) for name, at in stored.get("restarted_at", {}).items()},
             store_problems={row["name"]: row["problem"] for row in stored.get("dependencies", ()) if row["problem"]},
             status_event=HostStatusEvent(datetime.fromisoformat(event["at"]), event["is_outdated"]) if event else None,
+            restore_points=_parse_points(stored[RESTORE_POINTS_KEY]) if RESTORE_POINTS_KEY in stored else None,
         )
 
     @property
@@ -115,6 +124,12 @@ class HostState:
     def predates(self, changed_at: datetime | None) -> bool:
         """Return whether the report is known to be older than a change."""
         return self.reported_at is not None and changed_at is not None and self.reported_at < changed_at
+
+
+def _parse_points(stored: Mapping[str, Any]) -> RestorePointReport:
+    points = [parse_stored(DatabasePoint, point) for point in stored["points"]]
+    last_restore = parse_stored(RestoreProgress, stored["last_restore"]) if stored["last_restore"] else None
+    return parse_stored(RestorePointReport, stored, points=points, last_restore=last_restore)
 
 
 def _parse_time(text: str | None) -> datetime | None:

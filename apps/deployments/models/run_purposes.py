@@ -18,7 +18,7 @@ class RunPurpose(StrEnum):
     """
 
     ROLL_BACK = "roll_back"
-    UNDO = "undo"  # of a rollback that made things worse
+    UNDO = "undo"  # of a restore, or of a rollback that made things worse
     DEPLOY_FIX = "deploy_fix"
     RESTORE_FLAGS = "restore_flags"  # turns on the flags that another run turned off
 

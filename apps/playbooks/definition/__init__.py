@@ -23,6 +23,7 @@ from apps.playbooks.definition.effects import (
     predict_operations,
     predict_step_operations,
     refers_to_target,
+    restores_release,
     reverts_configuration,
 )
 from apps.playbooks.definition.guidance import ChecklistItem, Message, Targets, Trigger

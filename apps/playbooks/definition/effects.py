@@ -18,6 +18,7 @@ from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 from rollback_portal.sdk.contract import Risk
+from rollback_portal.sdk.shared.restore_points import RESTORE_RELEASE
 
 DATA_ROLES = frozenset({"database", "backend"})  # roles that store data
 RELEASING_ROLES = frozenset({"hosting", "code", "backend"})  # only these can change the release
@@ -195,7 +196,13 @@ def predict_step_operations(definition: Definition, *, assume_switch: bool = Fal
 
 
 def predict_operations(definition: Definition, *, assume_switch: bool = False) -> set[Operation]:
-    return {operation for operation in predict_step_operations(definition, assume_switch=assume_switch) if operation}
+    operations = set(filter(None, predict_step_operations(definition, assume_switch=assume_switch)))
+    return operations | {Operation.RESTORE_DATA} if restores_release(definition) else operations
+
+
+def restores_release(definition: Definition) -> bool:
+    """Return whether a switch also restores the database. That step has two effects, and is classified as a switch."""
+    return any(isinstance(step, ActionStep) and step.action == RESTORE_RELEASE.name for step in definition.steps)
 
 
 def predict_kinds(definition: Definition) -> list[EffectKind]:

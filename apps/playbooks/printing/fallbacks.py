@@ -15,7 +15,7 @@ from apps.playbooks.printing.manual_instructions import format_manual_instructio
 from apps.playbooks.printing.runner_commands import format_local_rollback, is_runner_hosted
 from apps.providers.registry import get_provider
 from rollback_portal.sdk.command_lines import FIELD_RE, Argument
-from rollback_portal.sdk.contract import CommandLine
+from rollback_portal.sdk.contract import CommandLine, Risk
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 from rollback_portal.stored_json import parse_stored
 
@@ -135,7 +135,8 @@ def _format_fallback(
     A self-hosted (runner) rollback uses the runner's CLI. Any other action uses the first of its CLI commands that
     applies, else its manual instructions, else a generic sentence.
     """
-    if action.action.serves_traffic and is_runner_hosted(action.provider):
+    is_plain_switch = action.action.serves_traffic and action.action.risk is not Risk.DESTRUCTIVE
+    if is_plain_switch and is_runner_hosted(action.provider):
         release = format_parameter(parameters.get("deployment", ""))
         literal_release = "" if BLANK_RE.search(release) else release  # the reader chooses it if it is a <placeholder>
         return format_local_rollback(action.provider, settings or {}, literal_release)

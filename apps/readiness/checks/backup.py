@@ -1,12 +1,17 @@
-"""Checks that there is a recent backup, if the default playbook restores one, and that no limit prevents a restore."""
+"""Checks that there is a recent backup, if the default playbook restores one, and that no limit prevents a restore.
+
+For a Compose project with restore points, it also reports the target's point and old safety copies.
+"""
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from datetime import UTC, timedelta
 
 from django.urls import reverse
 
+from apps.databases.restore_points import find_fitting_point
 from apps.playbooks.definition import ActionStep
 from apps.providers import registry
 from apps.readiness.checks.connection_problems import build_connection_result
@@ -15,10 +20,13 @@ from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks.planning import BackupListing, list_with_missing_roles
+from rollback_portal.runner.recovery_protocol import DELETE_SAFETY_COPY_COMMAND
 from rollback_portal.sdk.capabilities.backups import SupportsBackups
 from rollback_portal.sdk.contract import Availability, Risk, find_action
+from rollback_portal.sdk.shared.restore_points import get_point_time
 
 MAX_BACKUP_AGE = timedelta(hours=36)  # a daily backup was missed
+MAX_SAFETY_COPY_AGE = timedelta(days=7)
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
@@ -28,6 +36,33 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     for listing in listing_by_connection.values():
         yield _check_listing(context, listing)
     yield from _check_restore_limits(context)
+    yield from _check_restore_points(context)
+
+
+def _check_restore_points(context: CheckContext) -> Iterator[CheckResult]:
+    """A missing point is no risk of its own. The schema check reports a target that needs one."""
+    environment, target = context.environment, context.target
+    report = environment.host_state.restore_points
+    if report is None:
+        return
+    if target and (point := find_fitting_point(environment, target)):
+        message = f"{target.version} has a restore point from {point.taken_at:%-d %b %Y at %H:%M} UTC."
+        yield CheckResult(CheckName.BACKUP, ReadinessState.READY, message, value=f"{point.taken_at:%-d %b, %H:%M} UTC")
+    elif target:
+        message = f"No restore point is known to fit {target.version}."
+        yield CheckResult(CheckName.BACKUP, ReadinessState.READY, message, value="No restore point")
+    for copy in report.points:
+        if copy.safety_copy_name and context.now - get_point_time(copy) > MAX_SAFETY_COPY_AGE:
+            message = (
+                f"The safety copy {copy.safety_copy_name} from {get_point_time(copy):%-d %b %Y} is still on the server."
+            )
+            fix = Fix(
+                "Recover the rows that you need from it, and then delete it on the server.",
+                reverse("schema:detail", args=[environment.service.slug, environment.name]),
+                FixAction.CHECK_AGAIN,
+                command=f"{DELETE_SAFETY_COPY_COMMAND} {shlex.quote(copy.id)}",
+            )
+            yield CheckResult(CheckName.BACKUP, ReadinessState.AT_RISK, message, f"old_safety_copy:{copy.id}", fix)
 
 
 def get_missing_backup_cause(connection_id: object) -> str:

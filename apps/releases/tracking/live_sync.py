@@ -6,7 +6,7 @@ A registration is only a claim. It counts when neither source reports a release 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -45,6 +45,7 @@ from apps.releases.tracking.release_changes import (
 )
 from apps.releases.tracking.restarts import add_recent_restarts
 from apps.releases.tracking.rollouts import Rollout, may_be_deploying, save_rollout
+from rollback_portal.runner.recovery_protocol import RESTORE_POINTS_KEY
 from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProcessStatus
 from rollback_portal.sdk.outcomes import sanitise_text
 
@@ -452,6 +453,7 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
         # If the problem is only an unfinished traffic switch, omit it: that is reported as a stuck rollout instead.
         "live_problem": "" if live.is_unconfirmed else live.problem[:500],
         "is_starting": live.is_starting,
+        RESTORE_POINTS_KEY: asdict(live.restore_points) if live.restore_points else None,
         "min_poll_seconds": report.min_poll_seconds,
         "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},
     }

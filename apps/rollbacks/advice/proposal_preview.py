@@ -29,6 +29,7 @@ from apps.rollbacks.models import Finding
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.planning.assessment import RunAssessment
 from apps.rollbacks.planning.builder import PlanDraft, to_canonical_json
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import is_irreversible
@@ -45,6 +46,7 @@ from apps.rollbacks.planning.read_policy import (
 from apps.rollbacks.planning.switches import follow_switches
 from apps.rollbacks.planning.target_check import require_available_target, require_open_incident
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
+from rollback_portal.sdk.shared.restore_points import POINT
 
 READ_TIMEOUT_SECONDS = 4.0
 MAX_PREVIEWED_PLANS = 10
@@ -67,6 +69,7 @@ class ProposalPreview:
     requester: Person
     reason: str = ""
     repair_schema: bool = False
+    restore_database: bool = False
     skip_hooks: bool = False
     draft: PlanDraft | None = None
     blocker: str = ""
@@ -82,6 +85,7 @@ class ProposalPreview:
             inputs=proposal_input.inputs,
             requester=proposal_input.requester,
             repair_schema=proposal_input.repair_schema,
+            restore_database=proposal_input.restore_database,
             skip_hooks=proposal_input.skip_hooks,
             draft=draft,
         )
@@ -125,7 +129,9 @@ class ProposalPreview:
             target=self.target,
             inputs=self.inputs,
         )
-        return predict_run(replace(proposal_input, repair_schema=self.repair_schema))
+        return predict_run(
+            replace(proposal_input, repair_schema=self.repair_schema, restore_database=self.restore_database)
+        )
 
     @property
     def policy(self) -> PolicyDecision:
@@ -192,6 +198,8 @@ class ProposalPreview:
             # Inputs matter only if one of them, such as a restore point, decides what a step destroys.
             "inputs": dict(self.inputs) if self._has_custom_irreversible_step() else None,
         }
+        if restore := find_restore_step(steps):
+            content["point"] = str(restore["parameters"][POINT.name])
         return hash_content(to_canonical_json(content))
 
     def _has_custom_irreversible_step(self) -> bool:
@@ -259,6 +267,7 @@ def _build_input(preview: ProposalPreview) -> ProposalInput:
         target=preview.target,
         environment=preview.environment,
         reason="Preview",  # a placeholder: a known-bad target needs a reason, which the user may not have entered yet
+        restore_database=preview.restore_database,
     )
     return replace(
         proposal_input,

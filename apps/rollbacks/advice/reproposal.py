@@ -11,7 +11,9 @@ from django.urls import reverse
 from apps.incidents.duplicates import get_survivor
 from apps.playbooks.library import get_available
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.undo import find_safety_copy
 from apps.rollbacks.states import RollbackState
 
 REPROPOSABLE_STATES = frozenset(
@@ -29,6 +31,7 @@ class Reproposal:
     reason: str
     url: str
     repair_schema: bool
+    restore_database: bool
     skip_hooks: bool
 
 
@@ -45,7 +48,9 @@ def build_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | Non
     if rollback.purpose.is_backward and get_survivor(rollback.incident).resolved_at:
         return None
     slug = plan["playbook"]["slug"]
-    if has_reached_target(rollback) or (rollback.outcome and rollback.outcome.is_worse):
+    # A restore can fail before its swap while its release is live.
+    is_done = bool(find_safety_copy(rollback)) if find_restore_step(plan["steps"]) else has_reached_target(rollback)
+    if is_done or (rollback.outcome and rollback.outcome.is_worse):
         return None
     if not rollback.purpose.is_remedy or not get_available(rollback.organisation_id).filter(slug=slug).exists():
         return None
@@ -62,6 +67,7 @@ def build_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | Non
         reason=target_justification,
         url=url,
         repair_schema=plan.get("repair_schema", False),
+        restore_database=plan.get("restore_database", False),
         skip_hooks=plan.get("skip_hooks", False),
     )
 
@@ -73,6 +79,7 @@ def get_form_values(rollback: Rollback) -> dict[str, str]:
         "target": str(rollback.target_id),
         "reason": plan.get("chosen_because", ""),
         **({"repair_schema": "on"} if plan.get("repair_schema") else {}),
+        **({"restore_database": "on"} if plan.get("restore_database") else {}),
         **({"skip_hooks": "on"} if plan.get("skip_hooks") else {}),
         **{f"input-{name}": format_input(value) for name, value in rollback.inputs.items()},
     }

@@ -8,6 +8,7 @@ from datetime import datetime
 from urllib.parse import urlencode
 
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import PermissionResult
@@ -34,7 +35,8 @@ from apps.rollbacks.diagnosis import (
     get_overdue_time,
 )
 from apps.rollbacks.models import EnvironmentResponse
-from apps.rollbacks.planning import RecommendedRollback, has_newer_release
+from apps.rollbacks.planning import RecommendedRollback, format_moment, has_newer_release
+from apps.rollbacks.planning.formatting import DATABASE_RESTORED
 from apps.rollbacks.planning.schema_conflicts import describe_unhandled_risk
 from apps.rollbacks.progress.container_logs import offers_logs
 from apps.web.decision_panel import (
@@ -64,7 +66,9 @@ ADVICE_ICONS = {
     Advice.DEPLOY_FIX: "rocket",
     Advice.TURN_OFF_FLAGS: "flag",
     Advice.RESTORE_CONFIGURATION: "key-round",
+    Advice.RESTORE_DATABASE: "database",
 }
+ADVICE_LABELS = {Advice.RESTORE_CONFIGURATION: "Restore configuration", Advice.RESTORE_DATABASE: "Review restore"}
 
 
 @dataclass(frozen=True)
@@ -190,7 +194,8 @@ def _add_flags(panel: DecisionPanel, step: NextStep, remedy: Remedy | None) -> D
 
 def _add_rollback(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep, proposal_url: str) -> DecisionPanel:
     """Add the Changes and Risks that are stored. Only a plan shows the rest."""
-    recommended = diagnosis.choice.recommended
+    is_restore = step.advice is Advice.RESTORE_DATABASE
+    recommended = diagnosis.choice.restore if is_restore else diagnosis.choice.recommended
     assert recommended is not None
     target, eligibility = recommended.target, recommended.target.eligibility
     source = diagnosis.environment.rollback_source(target.deployment)
@@ -202,20 +207,26 @@ def _add_rollback(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep, pr
         note="(earlier configuration)" if target.restores_configuration else "",
     )
     conflict = diagnosis.choice.schema_conflict
+    note = "" if conflict is None or recommended.risk == conflict.risk else conflict.explanation
     panel = replace(
         panel,
         changes=Changes(transitions=(transition,), facets=_build_facets(recommended, source)),
         risks=Risks(tuple(_iter_risks(recommended, source)), summary=UNKNOWN_LOSS_TEXT),
-        note="" if conflict is None or recommended.risk == conflict.risk else conflict.explanation,
+        note=step.note if is_restore else note,
     )
     query = urlencode(recommended.form_params)
-    label = "Restore configuration" if step.advice is Advice.RESTORE_CONFIGURATION else "Roll back"
-    return _promote(panel, Action(label, url=f"{proposal_url}&{query}" if query else proposal_url), proposal_url)
+    action = Action(
+        ADVICE_LABELS.get(step.advice, "Roll back"), url=f"{proposal_url}&{query}" if query else proposal_url
+    )
+    return replace(panel, primary=action) if is_restore else _promote(panel, action, proposal_url)
 
 
 def _iter_risks(recommended: RecommendedRollback, source: Deployment | None) -> Iterator[Risk]:
     target, risk = recommended.target, recommended.risk
     losses = source.losses if source and not target.is_configuration_only else ()
+    if point := recommended.restore_point:
+        time = format_moment(point.taken_at, timezone.get_current_timezone())
+        yield Risk(RiskRank.DATA_LOSS, f"Everything written since {time} is removed, and kept in a safety copy.")
     yield from (Risk(RiskRank.DATA_LOSS, str(loss)) for loss in losses)
     if risk and not risk.repeats_status:
         rank = RiskRank.WARNING if risk.level == "warn" else RiskRank.NOTE
@@ -245,6 +256,8 @@ def _build_facets(recommended: RecommendedRollback, source: Deployment | None) -
 
 
 def _describe_database(recommended: RecommendedRollback) -> Facet:
+    if recommended.restore_point:
+        return Facet(DATABASE_RESTORED.label, "warning")
     if recommended.repairs_schema:
         return Facet("Repairs the schema", "warning")
     return CHANGED_BY_PLAYBOOK if recommended.playbook else describe_schema(recommended.schema_verdict)

@@ -75,6 +75,9 @@ class NewRollback(SelectedEnvironment):
     repair_schema: bool = Field(
         False, description="Run the SQL in `schema.repair`, if there is any, before the switch. It needs approval."
     )
+    restore_database: bool = Field(
+        False, description="Also restore a Compose project's database to the target's newest restore point that fits."
+    )
     skip_hooks: bool = Field(False, description="Start a Compose project's services without their `pre_start` hooks.")
     accepts: list[str] = Field(
         [], description="For self-approval: the exact text of each data loss warning and risk in the plan."
@@ -192,6 +195,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
         reason=body.reason,
         request_reason=body.request_reason,
         repair_schema=body.repair_schema,
+        restore_database=body.restore_database,
         skip_hooks=body.skip_hooks,
     )
 
@@ -282,12 +286,13 @@ def create_takeover(request: Request, id: str) -> Callable[[], Status[RollbackRe
     return lambda: Status(201, build_response(request, proposals.take_over(rollback, proposal)))
 
 
-@router.post("/rollbacks/{id}/undo", response={201: RollbackResponse}, summary="Undo a rollback that made things worse")
+@router.post("/rollbacks/{id}/undo", response={201: RollbackResponse}, summary="Undo a restore or a harmful rollback")
 @rest_api.idempotent_after_reading
 def create_undo(request: Request, id: str, body: NewUndo) -> Callable[[], Status[RollbackResponse]]:
     """Proposes a run that returns to the replaced release. It is approved and started like any other proposal.
 
-    A repeated request returns the same run. The response is 409 `undo_unavailable` unless the outcome is still worse.
+    A repeated request returns the same run. The response is 409 `undo_unavailable` unless the outcome is still worse
+    or, for a restore, unless its safety copy exists and no other release has gone live.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)

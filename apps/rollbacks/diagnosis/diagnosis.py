@@ -18,6 +18,7 @@ from apps.rollbacks.diagnosis.statements import Advice, NextStep, Rule, StateRep
 from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step
 from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, list_recent_changes
 from apps.rollbacks.planning.changes import ChangeHistory, load_histories
+from apps.rollbacks.planning.restore_choice import describe_missing_point
 from apps.rollbacks.planning.schema_changes import format_names
 
 
@@ -68,13 +69,18 @@ class Diagnosis:
         return load_histories([self.environment])[self.environment.pk]
 
     def _select_remedy(self, step: NextStep) -> NextStep:
-        """Revert what the release changed or, without a fitting target, roll forward."""
+        """Revert what the release changed or, without a fitting target, restore a point or roll forward."""
         caution, rollback = self.changes.caution, self.choice.recommended
         if caution and caution.flags and not self._are_flags_off(caution.flags):
             title = f"Turn off {format_names(caution.flags)}"
             return replace(step, advice=Advice.TURN_OFF_FLAGS, title=title, flags=tuple(caution.flags))
         obstacle = self._describe_obstacle()
         if rollback is None or obstacle:
+            if restore := self.choice.restore:
+                title = f"Restore the database with {restore.target.deployment.version}"
+                return replace(step, advice=Advice.RESTORE_DATABASE, title=title, note=restore.note)
+            if rollback is None and (conflict := self.choice.schema_conflict):
+                obstacle = f"{obstacle} {describe_missing_point(self.environment, conflict)}".rstrip()
             return replace(step, advice=Advice.DEPLOY_FIX, title="Deploy a fix", note=obstacle)
         if rollback.target.restores_configuration:
             return replace(step, advice=Advice.RESTORE_CONFIGURATION, title="Restore the previous configuration")

@@ -44,6 +44,7 @@ class Advice(StrEnum):
     REVIEW_WORSE_OUTCOME = "review_worse_outcome"  # the rollback cannot be undone
     ROLL_BACK = "roll_back"
     RESTORE_CONFIGURATION = "restore_configuration"
+    RESTORE_DATABASE = "restore_database"
     TURN_OFF_FLAGS = "follow_suggestion"
     DEPLOY_FIX = "deploy_fix"
     RESOLVE = "monitor"
@@ -70,7 +71,7 @@ class NextStep:
     evidence: Observation
     run_id: UUID | None = None
     flags: Sequence[str] = ()  # to turn off
-    note: str = ""  # why a faulty release has no rollback
+    note: str = ""  # why a faulty release has no plain rollback
 
     @property
     def text(self) -> str:

@@ -22,6 +22,7 @@ from apps.rollbacks.lease.lease import get_owner_id
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Indicator, Rollback, Step, Worker
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.states import StepKind, StepState
 from apps.rollbacks.transitions import record_run_event, transition_step
 from apps.rollbacks.verification import error_baseline, hold_time, measured_window, provider_checks, row_counts
@@ -111,7 +112,7 @@ def _record_verification(
     if verification.status is VerificationStatus.SATISFIED:
         transition_step(step, StepState.SUCCEEDED, message=verification.message)
         _record_step_result(events.STEP_SUCCEEDED, run, step)
-        if planned_step.spec.get("repairs_schema"):
+        if planned_step.spec.get("repairs_schema") or find_restore_step([planned_step.spec]):
             request_read(run.environment)
         begin_next_step(leased_run)
         failpoint("verified")  # crash injection for tests

@@ -34,6 +34,7 @@ from apps.rollbacks.groups.permissions import may_replan
 from apps.rollbacks.models import Finding, Rollback, RollbackGroup
 from apps.rollbacks.planning.available_playbooks import select_default_playbook
 from apps.rollbacks.planning.builder import PlanDraft
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
@@ -235,6 +236,12 @@ def _run_planner(job: _PlanningJob) -> MemberDraft:
     set_tenant(environment.organisation_id)  # the thread has its own connection
     try:
         proposal_input, draft = job.prepare()
+        if find_restore_step(draft.steps):
+            raise InvalidInputError(
+                "A restore point needs its own approval. Propose it alone.",
+                code="restore_unavailable",
+                field="playbook",
+            )
         return MemberDraft(job.stage, proposal_input, draft)
     except ApplicationError as error:
         error.message = f"{environment}: {error.message}"

@@ -26,6 +26,7 @@ from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.outcomes.changes import Change, Outcome, get_changes, get_step_change, group_by_effect, has_run
 from apps.rollbacks.outcomes.step_outcomes import format_steps
 from apps.rollbacks.permissions import can_resume
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
@@ -201,7 +202,8 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
         cause = attempts[-1].cause
 
     changes = _list_changes(plan, steps)
-    if rollback.made_worse and Rollback.objects.filter(undoes_id=rollback.pk, state=RollbackState.SUCCEEDED).exists():
+    may_be_undone = rollback.made_worse or find_restore_step(plan["steps"])
+    if may_be_undone and Rollback.objects.filter(undoes_id=rollback.pk, state=RollbackState.SUCCEEDED).exists():
         switches = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
         changes = [
             replace(change, effect=Outcome.UNDONE)

@@ -183,7 +183,7 @@ class Rollback(OrganisationRow):
     effects: JSONOf[list[StoredEffect] | None] = models.JSONField(null=True)  # read them with `get_effects`
     stored_outcome = models.JSONField(null=True)  # read it as `outcome`
     is_being_assessed = models.BooleanField(default=False, db_default=False)  # the outcome can still change
-    undoes_id = models.UUIDField(null=True)  # the rollback that made things worse, if this run switches back
+    undoes_id = models.UUIDField(null=True)  # the restore or harmful rollback that this run reverses
     restores_flags_of = models.UUIDField(null=True)  # the run whose flags this one turns back on
 
     objects = RollbackQuerySet.as_manager()

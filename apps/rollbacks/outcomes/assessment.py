@@ -59,7 +59,7 @@ class Assessment:
         if self._is_preempted():
             return RunOutcome(OutcomeVerdict.UNKNOWN, f"{run.target.version} was not seen to start during this run.")
         paths = compare_paths(run.environment, read_before(run, self._started_at), self._interval)
-        if run.undoes_id and (undone := Rollback.objects.get(pk=run.undoes_id).outcome):
+        if run.undoes_id and (undone := Rollback.objects.get(pk=run.undoes_id).outcome) and undone.is_worse:
             outcome = judge_undo(paths, undone, run.target.version)
         else:
             outcome = judge_rollback(paths, run.target.version)

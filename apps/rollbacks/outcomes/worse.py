@@ -1,19 +1,22 @@
-"""What responders are told about a rollback that made things worse: its accepted risks, and what an undo does."""
+"""What responders are told about a restore or a rollback that made things worse, and what its undo does."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 
 from django.urls import reverse
 
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome, get_changes
 from apps.rollbacks.outcomes.data_loss import list_loss_statuses, list_planned_risks
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_changes import format_names
-from apps.rollbacks.planning.undo import can_undo
+from apps.rollbacks.planning.undo import can_undo, find_safety_copy
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
+from rollback_portal.sdk.shared.restore_points import get_point_time
 
 
 @dataclass(frozen=True)
@@ -29,6 +32,26 @@ class WorseOutcome:
     undo_description: str
     undo_refusal: str
     undo_run: Rollback | None
+
+
+@dataclass(frozen=True)
+class RestoreOutcome:
+    """The database that a restore replaced. The other fields are as in `WorseOutcome`."""
+
+    safety_copy_name: str
+    replaced_at: datetime
+    undo_refusal: str
+    undo_run: Rollback | None
+
+
+def find_restore_outcome(run: Rollback) -> RestoreOutcome | None:
+    """Return it while the safety copy exists. For a run without a restore, return None without a query."""
+    safety_copy = find_safety_copy(run)
+    if safety_copy is None:
+        return None
+    permission = can_undo(run)
+    refusal = "" if permission else permission.reason
+    return RestoreOutcome(safety_copy.safety_copy_name, get_point_time(safety_copy), refusal, find_open_undo(run))
 
 
 def find_worse_outcome(run: Rollback) -> WorseOutcome | None:
@@ -56,9 +79,8 @@ def find_open_undo(run: Rollback) -> Rollback | None:
 
 def describe_undo(run: Rollback) -> str:
     """Say what failed on the release that an undo restores, and which of the run's changes stay."""
-    assert run.outcome is not None
     assert run.previous is not None
-    failing = run.outcome.failing_before
+    failing = run.outcome.failing_before if run.outcome else ()
     fault = f", where {format_names(failing)} failed before the {run.purpose.noun}" if failing else ""
     sentences = [f"Undoing returns to {run.previous.version}{fault}."]
     plan = load_plan(run)
@@ -73,8 +95,14 @@ def describe_undo(run: Rollback) -> str:
         for change in get_changes(steps, plan)
         if change.position not in traffic_positions and change.effect not in (Outcome.UNDONE, Outcome.UNCHANGED)
     ]
-    sentences.append(f"Not undone: {'; '.join(other_changes)}." if other_changes else "It changes only the release.")
-    if any(loss.is_possible for loss in list_loss_statuses(steps, plan)):
+    is_restore = find_restore_step(plan["steps"]) is not None
+    if is_restore:
+        sentences.append(f"It swaps back the database that {run.reference} replaced.")
+    if other_changes:
+        sentences.append(f"Not undone: {'; '.join(other_changes)}.")
+    elif not is_restore:
+        sentences.append("It changes only the release.")
+    if not is_restore and any(loss.is_possible for loss in list_loss_statuses(steps, plan)):
         sentences.append("Lost data stays lost.")
     if run.finished_at is None:
         sentences.append(f"Starting it cancels the rest of {run.reference}.")

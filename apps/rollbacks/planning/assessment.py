@@ -24,10 +24,11 @@ from apps.playbooks.definition import (
     may_revert_code,
     reverts_configuration,
 )
-from apps.rollbacks.planning import repair_step
+from apps.rollbacks.planning import repair_step, restore_steps
 from apps.rollbacks.planning.applicable_steps import RevertedChanges
 from apps.rollbacks.planning.approval_rules import STEP_KIND, get_approval_kind
 from apps.rollbacks.planning.cache import PlanningCache
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.formatting import is_irreversible, list_step_losses
 from apps.rollbacks.planning.loss_order import sort_plan_losses
 from apps.rollbacks.planning.plan_types import NewReleaseSpec, StepSpec
@@ -163,6 +164,8 @@ def _find_unwaivable_minimum(
         return AUTOMATIC_ROLLBACK_POLICY_NAME
     if any(step.get("repairs_schema") for step in steps):  # no reviewer has seen this SQL in a playbook
         return repair_step.POLICY_NAME
+    if find_restore_step(steps):
+        return restore_steps.POLICY_NAME
     restores_configuration = proposal_input.target.has_same_release(proposal_input.previous) or any(
         reverts_configuration(step.get("action", "")) or step.get("parameters", {}).get(RESTORE_CONFIGURATION.name)
         for step in steps

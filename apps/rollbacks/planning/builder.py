@@ -18,7 +18,7 @@ from apps.playbooks.definition import (
 from apps.releases.tracking import diff_snapshots, is_ahead_of, list_reported_variables
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.models import Finding
-from apps.rollbacks.planning import applicable_steps, repair_step
+from apps.rollbacks.planning import applicable_steps, repair_step, restore_steps
 from apps.rollbacks.planning.applicable_steps import RevertedChanges
 from apps.rollbacks.planning.assessment import RunAssessment, assess_run
 from apps.rollbacks.planning.cache import PlanningCache
@@ -87,6 +87,7 @@ def build_draft(
     zone = get_organisation_time_zone(proposal_input.requester.organisation)
     localise_loss_previews(steps, zone)
     repair_step.describe_repair_step(steps, outline.schema_verdict)
+    findings[:0] = restore_steps.describe_restore_step(proposal_input, steps, outline.schema_verdict)
     header = build_header(proposal_input)
     gate_findings = _add_release(header, proposal_input, steps)
     # Reading the providers took a while, so the rules are loaded afresh.
@@ -169,7 +170,8 @@ def _list_findings(assessment: RunAssessment) -> list[Finding]:
     findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
     findings += list_withheld_step_findings(steps)
     findings += [gate.as_finding() for gate in outline.retained_gates]
-    return findings + outline.schema_verdict.findings + list_pipeline_findings(outline.schema_verdict.changes, steps)
+    verdict = assessment.schema_verdict
+    return findings + verdict.findings + list_pipeline_findings(verdict.changes, steps)
 
 
 def to_canonical_json(document: Mapping[str, object]) -> bytes:
@@ -211,6 +213,8 @@ def build_header(proposal_input: ProposalInput) -> PlanHeader:
         header["assessed_release"] = str(assessed.pk)
     if proposal_input.repair_schema:
         header["repair_schema"] = True
+    if proposal_input.restore_database:
+        header["restore_database"] = True
     if proposal_input.skip_hooks:
         header["skip_hooks"] = True
     if proposal_input.undoes_id:

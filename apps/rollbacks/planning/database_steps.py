@@ -13,6 +13,7 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.shared.migration_tables import MIGRATION_REVERTED_CHECK, is_same_migration
+from rollback_portal.sdk.shared.restore_points import RESTORE_RELEASE
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 AVAILABILITY_ACTIONS = frozenset({"pause", "unpause"})  # they leave the schema as it is
@@ -62,6 +63,11 @@ def find_database_steps(steps: Sequence[StepSpec]) -> tuple[int, ...]:
     return tuple(step["position"] for step in steps if _changes_database(step) or "reverses_migrations" in step)
 
 
+def find_restore_step(steps: Sequence[StepSpec]) -> StepSpec | None:
+    """Return the step that restores a point together with its release. A plan has at most one."""
+    return next((step for step in steps if step.get("action") == RESTORE_RELEASE.name), None)
+
+
 def list_reversals(steps: Sequence[StepSpec]) -> tuple[Reversal, ...]:
     """Return what the steps reverse. A step does not count if the run continues after its failure."""
     reversals: list[Reversal] = []
@@ -100,7 +106,8 @@ def _changes_database(step: StepSpec) -> bool:
     if "action" not in step or step["action"] in AVAILABILITY_ACTIONS or step.get("repairs_schema"):
         return False
     # The role matters, because `is_restore` also matches actions such as `flags.restore_targeting`.
-    return step["role"] in DATA_ROLES and is_restore(step["role"], step["action"], step["risk"])
+    acts_on_database = step["role"] in DATA_ROLES or step["action"] == RESTORE_RELEASE.name
+    return acts_on_database and is_restore(step["role"], step["action"], step["risk"])
 
 
 def _get_restore_time(step: StepSpec) -> datetime | None:

@@ -25,6 +25,7 @@ from apps.playbooks.definition import (
 )
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.models import Finding
+from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
 from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec, get_purpose
@@ -93,6 +94,10 @@ def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:
     restoring = [step for step in switch_steps if step.get("parameters", {}).get(RESTORE_CONFIGURATION.name)]
     if restoring and not plan.get("configuration_only"):
         effects.append(Effect(Operation.REVERT_CONFIGURATION, "the configuration", _list_positions(restoring)))
+    if restore := find_restore_step(switch_steps):
+        if _get_target(plan) is None:  # the live release stays
+            effects = [effect for effect in effects if effect.kind != EffectKind.RELEASE]
+        effects.insert(0, _build_data_change(Operation.RESTORE_DATA, [restore], zone))
     effects.sort(key=lambda effect: list(Operation).index(effect.operation))
     return Effects(tuple(replace(effect, purpose=get_purpose(plan)) for effect in effects))
 

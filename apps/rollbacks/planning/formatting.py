@@ -12,7 +12,7 @@ from apps.approvals.rules import format_approvers
 from apps.playbooks.printing import instructions_to_text
 from apps.providers import registry
 from apps.rollbacks.planning import schema_compatibility
-from apps.rollbacks.planning.database_steps import can_write_data
+from apps.rollbacks.planning.database_steps import can_write_data, find_restore_step
 from apps.rollbacks.planning.effects import format_moment, get_traits, list_switch_steps
 from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.states import StepKind
@@ -31,6 +31,7 @@ class DatabaseImpact:
 
 DATABASE_NOT_CHANGED = DatabaseImpact("ok", "Not changed")
 DATABASE_COMPATIBLE = DatabaseImpact("ok", "Compatible")
+DATABASE_RESTORED = DatabaseImpact("warn", "Restored")
 NO_DATABASE = DatabaseImpact("ok", "Recorded as having none")
 DATABASE_AT_RISK = DatabaseImpact("warn", "May be incompatible with the target")
 
@@ -45,6 +46,8 @@ def find_schema_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
 
 def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
     """Return the plan's most serious effect on the database."""
+    if find_restore_step(plan["steps"]):
+        return DATABASE_RESTORED
     if any(get_traits(step).overwrites_data for step in plan["steps"]):
         return DatabaseImpact("warn", "Overwritten by this plan")
 
@@ -83,7 +86,7 @@ def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, 
         "limit": spec["gives_up_seconds"],  # timeout
         "undo": spec.get("undo") or NO_UNDO_LABELS.get(spec["kind"], "Read-only"),
         "first": format_step_approvers(spec, role_labels),  # who must approve before the step runs
-        "final": is_irreversible(spec) and not spec.get("repairs_schema"),
+        "final": is_irreversible(spec) and not spec.get("repairs_schema") and not find_restore_step([spec]),
         "on_failure": spec["on_failure"],
     }
 
@@ -241,6 +244,7 @@ def list_destructive_previews(plan: PlanDocument) -> list[dict[str, Any]]:
             "name": f"{spec['name']}, {part}" if part else spec["name"],
             "by": registry.get_provider(spec["provider"]).name,
             "window": _get_loss_window_seconds(preview),
+            "can_undo": find_restore_step([spec]) is not None,
             "interruptible": spec["interruptible"],
             "support": registry.get_provider(spec["provider"]).support,
         }
@@ -273,6 +277,8 @@ def _get_loss_window_seconds(preview: PreviewSpec) -> float | None:
 def _describe_irreversible_step(spec: StepSpec) -> str:
     if spec.get("repairs_schema"):
         return "the schema repair remains until you undo it manually."
+    if find_restore_step([spec]):
+        return "cancelling does not bring the database back. Undo does, and needs another approval."
     losses_text = " ".join(as_sentence(loss) for loss in list_step_losses(spec)) or "Deleted data cannot be recovered."
     return f"changes cannot be undone. {losses_text} You can still roll forward."
 

@@ -15,6 +15,7 @@ from apps.releases.verdicts import KNOWN_BAD, Verdict, get_release_verdicts
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
+from apps.rollbacks.planning.undo import explain_obsolete_undo
 
 REPROPOSAL_ADVICE = "Propose a new rollback with another target, or with a reason for using this one."
 CAUSE_FINDING_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.INCIDENT_CAUSE}"
@@ -51,7 +52,7 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
         if verdict_kinds and "chosen_because" not in load_plan(run):
             outcome = "marked as known bad" if KNOWN_BAD in verdict_kinds else "rolled back"
             descriptions[run.pk] = f"The target release of {run.reference} was {outcome} after planning."
-        if run.undoes_id and not Rollback.objects.get(pk=run.undoes_id).is_still_worse:
+        if run.undoes_id and explain_obsolete_undo(Rollback.objects.get(pk=run.undoes_id)):
             descriptions[run.pk] = f"{run.reference} is no longer needed: the service has recovered or was deployed."
     return descriptions
 

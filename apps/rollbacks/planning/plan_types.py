@@ -111,6 +111,7 @@ class ActionFields(TypedDict, total=False):
     idempotency_class: str  # an `IdempotencyClass` value
     safe_to_retry_manually: bool  # present only if true
     repairs_schema: bool  # present only if true: the step runs the `repair` of the plan's schema verdict
+    point_risk: str  # only if the target is not known to fit the schema of the point that the step restores
     promotes_build: bool  # present only if true: the run replaces the `deployment` parameter with a new build
     commit_from: int  # position of the step that produces that build's commit
     settle_seconds: float
@@ -301,6 +302,7 @@ class PlanHeader(TypedDict):
     previous: DeploymentRef | None  # live at planning time
     chosen_because: NotRequired[str]  # reason for choosing a target that was rolled back or is known bad
     repair_schema: NotRequired[bool]  # only if true: the requester asked for a schema repair
+    restore_database: NotRequired[bool]  # only if true: the requester asked to restore the target's point
     skip_hooks: NotRequired[bool]  # only if true: the requester asked to skip the host's hooks
     assumes_switch: NotRequired[bool]  # only if true: no host reports the release, and a step might switch it
     keeps_release: NotRequired[bool]  # only if true: a target was selected, but no planned step switches to it
@@ -308,7 +310,7 @@ class PlanHeader(TypedDict):
     assessed_release: NotRequired[str]  # ID; only without a target: the oldest release that a step sends
     goes_forward: NotRequired[bool]  # only if true: a rollback playbook ships a new, later release
     configuration_only: NotRequired[bool]  # only if true: `target` and `previous` run the same code
-    undoes: NotRequired[str]  # the ID of the rollback that made things worse
+    undoes: NotRequired[str]  # the ID of a restore, or of a rollback that made things worse
     restores_flags_of: NotRequired[str]  # the ID of the run whose flags this one turns back on
     new_release: NotRequired[NewReleaseSpec]
 

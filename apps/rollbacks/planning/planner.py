@@ -20,11 +20,19 @@ from apps.playbooks.definition import (
     get_installed_catalogue,
     iter_nested_names,
     may_revert_code,
+    restores_release,
 )
 from apps.playbooks.reviewed_revisions import find_reviewed_definition
 from apps.providers.models import Connection
 from apps.rollbacks.models import Finding, Rollback
-from apps.rollbacks.planning import applicable_steps, availability, manual_conversion, promotion, repair_step
+from apps.rollbacks.planning import (
+    applicable_steps,
+    availability,
+    manual_conversion,
+    promotion,
+    repair_step,
+    restore_steps,
+)
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, get_reverted_changes
 from apps.rollbacks.planning.builder import PlanDraft, build_draft
 from apps.rollbacks.planning.cache import PlanningCache
@@ -196,6 +204,7 @@ def select_steps(
         effective_target = previous or proposal_input.target
     if not proposal_input.is_unattended_drill:
         definition = promotion.add_promotion_step(definition, environment)
+        definition = restore_steps.add_point_steps(proposal_input, definition, cache)
     cause = comparison.find_difference(live, is_automatic=proposal_input.automatic)
     outline = PlanOutline(definition, omitted, verdict, reverted, effective_target, assesses_schema)
     return replace(outline, retained_gates=retained_gates, difference_cause=cause)
@@ -217,6 +226,7 @@ def _build_outline(result: PlanResult, proposal_input: ProposalInput, values: Ma
     except InvalidInputError as error:
         result.add_problem(PlanProblem(error))
     definition = outline.definition
+    restore_steps.require_restorable(proposal_input, definition)
     if not proposal_input.purpose.restores_known_fault:  # that release would fail them
         definition = add_error_rate_checks(definition, environment)
     definition = add_tracking_issue_step(definition, environment, verdict, values)
@@ -230,7 +240,7 @@ def _build_outline(result: PlanResult, proposal_input: ProposalInput, values: Ma
         skipped_checks = []
     result.omitted += skipped_checks
 
-    if proposal_input.repair_schema and verdict.repair.repairs:
+    if proposal_input.repair_schema and verdict.repair.repairs and not restores_release(definition):
         if proposal_input.automatic or proposal_input.is_unattended_drill:
             raise ApplicationError("A schema repair cannot run automatically.", code="repair_unavailable")
         verdict = verdict.with_steps(sketch_steps(definition, values))

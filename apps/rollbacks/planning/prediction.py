@@ -13,7 +13,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
-from apps.playbooks.definition import Definition, PlaybookKind, get_references, iter_nested_names
+from apps.playbooks.definition import Definition, PlaybookKind, get_references, iter_nested_names, restores_release
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Revision
 from apps.rollbacks.planning import repair_step
@@ -104,7 +104,8 @@ def predict_run(
             outline = replace(planned.outline, difference_cause=outline.difference_cause or planning_cause)
             return assess_run(proposal_input, outline, planned.steps, planned.new_release, values, cache)
 
-    if proposal_input.repair_schema and outline.schema_verdict.repair.repairs:
+    needs_repair = outline.schema_verdict.repair.repairs and not restores_release(outline.definition)
+    if proposal_input.repair_schema and needs_repair:
         verdict = replace(outline.schema_verdict, repair_step=1)
         outline = replace(
             outline, definition=repair_step.predict_repair_step(outline.definition), schema_verdict=verdict

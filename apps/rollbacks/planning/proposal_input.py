@@ -61,6 +61,7 @@ class ProposalInput:
     - `is_unattended_drill`: the run undoes its changes, so the plan has only the steps that `DrillSteps` selects.
     - `via_assistant`: the requester's assistant proposes it, so it never starts without a person.
     - `repair_schema`: the plan runs the SQL that lets the target insert rows again, if any is needed.
+    - `restore_database`: the switch also restores the target's newest restore point that fits it.
     - `skip_hooks`: the host starts the target without its hooks, if it has any.
     - `undoes_id`: the rollback that this run undoes. `definition` then has only the steps for that.
     - `restores_flags_of`: the run whose flags this one turns back on, likewise.
@@ -88,6 +89,7 @@ class ProposalInput:
     read_timeout_seconds: float | None = None
     via_assistant: bool = False
     repair_schema: bool = False
+    restore_database: bool = False
     skip_hooks: bool = False
     undoes_id: UUID | None = None
     restores_flags_of: UUID | None = None

@@ -18,6 +18,7 @@ from apps.rollbacks.planning.next_actions import NEXT_ACTION_FINDING_CODE
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.release_gate import GATE_FINDING_CODE
+from apps.rollbacks.planning.restore_steps import FINDING_CODE as RESTORE_FINDING_CODE
 from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import UNKNOWN_FINDING_CODE
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
@@ -27,6 +28,7 @@ from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 
 AUTO_START_FINDING_CODE = "automatic_start_withheld"
 REMARK_CODES = (
+    RESTORE_FINDING_CODE,
     AUTO_START_FINDING_CODE,
     GATE_FINDING_CODE,
     SUGGESTION_FINDING_CODE,

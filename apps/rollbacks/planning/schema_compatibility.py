@@ -24,7 +24,7 @@ from apps.deployments.models import Deployment
 from apps.deployments.validation import ADDITIVE
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import schema_changes
-from apps.rollbacks.planning.database_steps import Reversal, find_database_steps, list_reversals
+from apps.rollbacks.planning.database_steps import Reversal, find_database_steps, find_restore_step, list_reversals
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec, get_purpose
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_repair import SchemaRepair
@@ -105,9 +105,14 @@ class SchemaVerdict:
     has_no_database: bool = False  # an approved record says so, in place of the missing migration reports
     reversals: tuple[Reversal, ...] = ()
     exemptions: tuple[str, ...] = ()  # the statements about the reported migrations that `migrations` omits
+    restore_step: int | None = None  # the position of the step that replaces the database with a restore point
+    point_risk: str = ""  # that step's
 
     def with_steps(self, steps: Sequence[StepSpec]) -> SchemaVerdict:
-        """Return the verdict on a plan with these steps."""
+        """Return the verdict on a plan with these steps. After a restore, only the point's schema matters."""
+        if step := find_restore_step(steps):
+            position, risk = step["position"], step.get("point_risk", "")
+            return SchemaVerdict(self.target, steps=(position,), restore_step=position, point_risk=risk)
         return replace(self, steps=find_database_steps(steps), reversals=list_reversals(steps))
 
     @property
@@ -131,7 +136,7 @@ class SchemaVerdict:
         """Whether the steps can resolve every known incompatibility, given the right inputs."""
         if self.unreversed_migrations:
             return any(reversal.awaits_input for reversal in self.reversals)
-        return bool(self.reversals)
+        return bool(self.reversals or self.restore_step)
 
     @property
     def repair(self) -> SchemaRepair:
@@ -166,7 +171,7 @@ class SchemaVerdict:
         levels = {migration.fit for migration in self.migrations}
         if Compatibility.BLOCKED in levels:
             return Compatibility.BLOCKED
-        if Compatibility.NEEDS_STEP in levels or self.breaking_changes:
+        if Compatibility.NEEDS_STEP in levels or self.breaking_changes or self.restore_step:
             return Compatibility.NEEDS_STEP
         if self.unknown_reason:
             return Compatibility.UNKNOWN
@@ -178,11 +183,16 @@ class SchemaVerdict:
 
         No step resolves `breaking_changes`, because nothing links a step to a change in the catalogue.
         """
-        return not self.breaking_changes and not self.unreversed_migrations
+        return not self.breaking_changes and not self.unreversed_migrations and not self.point_risk
 
     @property
     def because(self) -> str:
         """The verdict in a few sentences."""
+        if self.restore_step:
+            text = (
+                f"Step {self.restore_step} replaces the database, so its current schema does not affect {self.target}."
+            )
+            return f"{text} {self.point_risk}." if self.point_risk else text
         if self.compatibility == Compatibility.UNKNOWN:
             text = f"It is unknown whether {self.target} is compatible with the current database. {self.unknown_reason}"
         elif self.compatibility == Compatibility.SAFE:
@@ -273,8 +283,8 @@ class SchemaVerdict:
     @property
     def loss(self) -> str:
         """The risk that approvers must explicitly accept if the older code may not run, otherwise ""."""
-        if self.is_satisfied:
-            return ""
+        if self.is_satisfied or self.point_risk:
+            return self.point_risk
         causes = []
         if self.unreversed_migrations:
             causes.append(f"still has {_format_migrations(self.unreversed_migrations)} applied")

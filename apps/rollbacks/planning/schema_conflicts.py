@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from apps.databases.evidence import Gap
+from apps.databases.restore_points import AssessedPoint
 from apps.deployments.models import Environment
 from apps.playbooks.definition import Definition
 from apps.releases.targets import Target, TargetStatus
@@ -40,6 +41,7 @@ class RecommendedRollback:
     note: str = ""
     playbook: str = ""  # the slug, if the playbook matters
     repairs_schema: bool = False
+    restore_point: AssessedPoint | None = None
     schema_verdict: SchemaVerdict | None = field(default=None, compare=False)  # set if no step changes the database
 
     @property
@@ -52,6 +54,8 @@ class RecommendedRollback:
             params["playbook"] = self.playbook
         if self.repairs_schema:
             params["repair_schema"] = "on"
+        if self.restore_point:
+            params["restore_database"] = "on"
         return params
 
 
@@ -137,13 +141,7 @@ class SchemaConflict:
 
     @cached_property
     def _playbooks(self) -> list[Definition]:
-        """The playbooks that switch the release, preferred first. Another service's counts only as the default."""
-        options = list_available(self.environment, "rollback")
-        switching = [definition for _, definition in options if switches_release(definition, self.environment)]
-        if live := self.environment.live:  # it may have been registered with a playbook
-            switching.sort(key=lambda row: row.slug != live.playbook)
-        slugs = self.environment.service.known_slugs
-        return [row for row in switching if row.applies_to.includes_service(slugs)] or switching[:1]
+        return list_switching_playbooks(self.environment)
 
     def _recommend_playbook(self, definition: Definition) -> RecommendedRollback:
         note = f"“{definition.name}” has a step that can reverse the change. Check that it resolves the risk."
@@ -152,6 +150,16 @@ class SchemaConflict:
     def _is_free_of_risk(self, verdict: SchemaVerdict) -> bool:
         was_compared = verdict.evidence is not None and verdict.evidence.gap in COMPARED_GAPS
         return verdict.is_satisfied and (was_compared or not self.verdict.breaking_changes)
+
+
+def list_switching_playbooks(environment: Environment) -> list[Definition]:
+    """Return the playbooks that switch the release, preferred first. Another service's counts only as the default."""
+    options = list_available(environment, "rollback")
+    switching = [definition for _, definition in options if switches_release(definition, environment)]
+    if live := environment.live:  # it may have been registered with a playbook
+        switching.sort(key=lambda row: row.slug != live.playbook)
+    slugs = environment.service.known_slugs
+    return [row for row in switching if row.applies_to.includes_service(slugs)] or switching[:1]
 
 
 def describe_unhandled_risk(schema_risk: str) -> str:

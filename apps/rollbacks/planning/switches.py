@@ -14,6 +14,7 @@ from apps.playbooks.definition import (
     PlaybookKind,
     iter_nested_names,
     refers_to_target,
+    restores_release,
     substitute,
 )
 from apps.releases.targets import get_by_identifier
@@ -118,7 +119,7 @@ def _set_target(proposal_input: ProposalInput, release: Deployment) -> ProposalI
     environment, previous = proposal_input.environment, proposal_input.previous
     if release == previous and proposal_input.purpose.is_backward:  # a roll-forward to it unblocks releases
         previous = environment.rollback_source(release) if release == environment.live else release
-        if release == previous:
+        if release == previous and not (proposal_input.restore_database or restores_release(proposal_input.definition)):
             raise _build_playbook_error(f"The playbook switches to {release.version}, which is already live.")
     return replace(proposal_input, target=release, previous=previous, has_target=True)
 

@@ -20,6 +20,8 @@ from apps.incidents.causes import (
 )
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, PlaybookKind
+from apps.playbooks.library import get_definition
+from apps.playbooks.models import Revision
 from apps.releases.targets import (
     Target,
     TargetPage,
@@ -32,7 +34,9 @@ from apps.releases.targets import (
 )
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning.cautions import Concern, check_rollouts, list_rollouts
+from apps.rollbacks.planning.effects import names_own_release, needs_target
 from apps.rollbacks.planning.recent_changes import RecentChanges
+from apps.rollbacks.planning.restore_choice import recommend_live_restore, recommend_restore
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
 from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict, describe_unhandled_risk
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
@@ -140,6 +144,24 @@ class TargetChoice:
         if conflict := self.schema_conflict:
             return conflict.recommended
         return RecommendedRollback(self.target, self.risk, schema_verdict=self._schema_verdict) if self.target else None
+
+    @cached_property
+    def restore(self) -> RecommendedRollback | None:
+        """The restore that people are advised to propose if no rollback helps. Nothing selects it by default."""
+        if self.environment.host_state.restore_points is None or self.failure is None:
+            return None
+        live = next((row for row in self.candidates if row.is_live), None)
+        if live and (restore := recommend_live_restore(self.environment, live, self.failure.started_at)):
+            return restore
+        if self.candidate is None or self.recommended:
+            return None
+        if self.schema_conflict:
+            return recommend_restore(self.environment, self.candidate, self.schema_conflict.risk.message)
+        # If the schema is not read, only a failed rollback shows that the target may not fit.
+        is_unknown = self._schema_verdict is not None and self._schema_verdict.unknown_reason
+        if is_unknown and self.refusal and self.refusal.code is RefusalCode.FAILED_BEFORE:
+            return recommend_restore(self.environment, self.candidate, self.refusal.reason)
+        return None
 
     def select_rollback(self, definition: Definition) -> RecommendedRollback | None:
         """Return what a form preselects for the playbook. Without a way around a conflict, that is the default."""
@@ -265,6 +287,19 @@ def resolve_target(incident: Incident, identifier: str | None, kind: PlaybookKin
     return choose_target(
         incident.environment, get_present_failure(incident), policy, query_host=True
     ).require_deployment()
+
+
+def select_target(incident: Incident, revision: Revision, target_ref: str | None) -> Deployment:
+    """Return the deployment in `incident.environment` that `target_ref` names, by default one from before the incident.
+
+    The live one stands in if the playbook needs none or names its own. Raises `InvalidInputError` unless one matches.
+    """
+    definition = get_definition(revision)
+    environment = incident.environment
+    is_named_by_steps = names_own_release(definition) and not target_ref
+    if environment.live and (is_named_by_steps or not needs_target(definition, environment)):
+        return environment.live
+    return resolve_target(incident, target_ref, definition.kind, TargetPolicy.UNREVIEWED)
 
 
 def has_newer_release(environment: Environment) -> bool:

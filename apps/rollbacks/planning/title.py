@@ -95,7 +95,11 @@ def _append_suffix(text: str, suffix: str) -> str:
 
 def _build_action_title(subject: str, plan: PlanDocument, playbook_name: str, zone: tzinfo) -> Title:
     """Name the plan after its most serious effect, or else after its playbook."""
-    effect = derive_effects(plan, zone).primary
+    effects = derive_effects(plan, zone)
+    effect, release = effects.primary, effects.release
+    if effect and release and effect is not release and effect.positions == release.positions:  # a restore point
+        verb = "Undo restore: return" if "undoes" in plan else "Return"
+        return Title(f"{verb} {subject} to {release.value} and its database {effect.value}", f"restore of {subject}")
     if effect is None or not effect.wording.title:
         return Title(f"{playbook_name} on {subject}", f"{playbook_name} on {subject}")
     values = {"subject": subject, "value": effect.value}

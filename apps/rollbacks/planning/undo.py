@@ -1,10 +1,12 @@
-"""Plans the undo of a rollback that made things worse, and keeps automatic rollbacks from repeating it.
+"""Plans the undo of a restore or of a rollback that made things worse, and keeps the portal from repeating those.
 
 An undo is a run of the same playbook, and so has the same approvers, with only the inverse of its release switch.
+The inverse of a restore is the restore of its safety copy.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from uuid import UUID
 
@@ -20,34 +22,40 @@ from apps.playbooks.definition import ActionStep, Condition, Definition, GateSte
 from apps.playbooks.library import get_definition
 from apps.providers.registry import get_provider
 from apps.rollbacks.events import OUTCOME_EVENTS
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import Attempt, Rollback
+from apps.rollbacks.planning.database_steps import find_restore_step
+from apps.rollbacks.planning.effects import list_switches
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.restore_steps import build_restore_step
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
+from apps.rollbacks.states import POSSIBLY_APPLIED_STATES
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.clock_corrections import corrected_time
+from rollback_portal.runner.recovery_protocol import DatabasePoint
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT, HOLD_RELEASES, PROMOTE
+from rollback_portal.sdk.shared.restore_points import SAFETY_COPY_KEY, find_point, find_progress
 
 MANUAL_PROMOTION = Condition("releases.by_hand")
 
 
 def can_undo(run: Rollback) -> PermissionResult:
     """Check the run's state, not anyone's permissions."""
-    if run.outcome is None or not run.outcome.is_worse:
+    is_restore = find_restore_step(load_plan(run)["steps"]) is not None
+    if not is_restore and (run.outcome is None or not run.outcome.is_worse):
         return deny(
             f"{run.reference} was not found to have made things worse. To change the release, propose a rollback or "
             "roll forward."
         )
     if run.environment.archived_at:
         return deny(f"{run.environment} is archived.")
-    if not run.is_still_worse:
-        return deny(
-            f"The failure after {run.reference} ended, or the release changed. Propose a rollback or roll forward."
-        )
+    if reason := explain_obsolete_undo(run):
+        return deny(f"{reason} Propose a rollback or roll forward.")
     incident = get_survivor(run.incident)
     if incident.resolved_at:
         return deny(f"{incident.reference} is resolved. Reopen it to undo the rollback.")
-    if run.environment.rollback_source(run.previous) == run.previous:  # the target's rollout was aborted
+    is_aborted = run.environment.rollback_source(run.previous) == run.previous  # the target's rollout
+    if is_aborted and not is_restore:
         return deny(f"The host is already set to run {run.previous}, so there is nothing to undo.")
     if not build_undo_definition(run).steps:
         return deny(
@@ -55,6 +63,37 @@ def can_undo(run: Rollback) -> PermissionResult:
             "with a reason."
         )
     return ALLOWED
+
+
+def explain_obsolete_undo(run: Rollback) -> str:
+    """Return why there is no longer anything that an undo of the run could return to or repair, or ""."""
+    if find_restore_step(load_plan(run)["steps"]) is None:
+        return "" if run.is_still_worse else f"The failure after {run.reference} ended, or the release changed."
+    if find_safety_copy(run) is None or run.previous is None:
+        return f"The server reports no safety copy from {run.reference} with a known release."
+    periods = run.environment.live_periods.filter(started_at__gte=run.first_call_at).select_related("deployment")
+    if not all(run.is_target(period.deployment) for period in periods):
+        return f"Another release has gone live since {run.reference}."
+    return ""
+
+
+def find_safety_copy(run: Rollback) -> DatabasePoint | None:
+    """Return the database that the run's restore replaced, while the server still has it."""
+    spec, report = find_restore_step(load_plan(run)["steps"]), run.environment.host_state.restore_points
+    if spec is None or run.first_call_at is None:
+        return None
+    attempts = list(Attempt.objects.filter(rollback=run, position=spec["position"]))
+    copy_id = get_reported_safety_copy(attempts)
+    is_result_lost = not copy_id and any(row.state in POSSIBLY_APPLIED_STATES or row.is_partial for row in attempts)
+    if is_result_lost and (progress := find_progress(report, spec["parameters"])):
+        copy_id = progress.safety_copy
+    return find_point(report, copy_id)
+
+
+def get_reported_safety_copy(attempts: Iterable[Attempt]) -> str:
+    """Return the safety copy's ID from the results of a restore, or "" if none has reported a swap."""
+    ids = (attempt.evidence.get("evidence", {}).get(SAFETY_COPY_KEY) for attempt in attempts)
+    return next(filter(None, ids), "")
 
 
 def require_undoable(run: Rollback) -> None:
@@ -73,12 +112,19 @@ def build_undo_definition(run: Rollback) -> Definition:
     omitted_names = {step["name"] for step in plan.get("left_out", [])}
     steps: list[Step] = []
     gates: list[Step] = []
+    safety_copy = find_safety_copy(run)
     for step in definition.steps:
         is_omitted = bool(step.only_if) and step.name in omitted_names
         if step.approvals:
             name = step.name if isinstance(step, GateStep) else f"Approval required by “{step.name}”"[:200]
             gates.append(GateStep(name=name, approvals=step.approvals, only_if=step.only_if if is_omitted else ()))
-        if isinstance(step, ActionStep) and not is_omitted and (inverse_steps := _invert_switch(step, plan)):
+        if not isinstance(step, ActionStep) or is_omitted:
+            continue
+        if safety_copy and step in list_switches(definition):
+            parameters = {**step.parameters, DEPLOYMENT.name: "{target.reference}"}
+            steps += [*gates, build_restore_step(ActionStep("", role=step.role, parameters=parameters), safety_copy.id)]
+            break
+        if inverse_steps := _invert_switch(step, plan):
             steps += gates + inverse_steps
             gates = []
     kind = PlaybookKind.ROLLBACK  # a roll-forward playbook can have made the rollback

@@ -1,5 +1,6 @@
 """Proposes a rollback, and declares its incident if there is none."""
 
+from apps.rollbacks.planning.target_choice import select_target
 from apps.rollbacks.proposals.declaration import (
     SourceAlert,
     get_default_severity,
@@ -17,7 +18,6 @@ from apps.rollbacks.proposals.proposing import (
     propose,
     replan,
     require_approvable,
-    select_target,
 )
 from apps.rollbacks.proposals.request_reason import (
     MAX_REQUEST_REASON_LENGTH,

@@ -27,7 +27,7 @@ def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rol
     )
     for duplicate in duplicates.list_open():
         plan = load_plan(duplicate)
-        options = (plan.get("repair_schema", False), plan.get("skip_hooks", False))
-        if options == (proposal_input.repair_schema, proposal_input.skip_hooks):
+        options = (plan.get("repair_schema", False), plan.get("restore_database", False), plan.get("skip_hooks", False))
+        if options == (proposal_input.repair_schema, proposal_input.restore_database, proposal_input.skip_hooks):
             return duplicate
     return propose(proposal_input, draft, review_first=True)

@@ -23,13 +23,14 @@ from apps.approvals.rules import explain_missing_self_approval
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
+from apps.databases.restore_points import read_catalogues
 from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.deployments.services import require_active, resolve_deployment_id
 from apps.incidents.causes import get_present_failure
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import add_environments, focus_on_environment, lock_incident
 from apps.incidents.models import Incident
-from apps.playbooks.definition import can_run_in
+from apps.playbooks.definition import can_run_in, restores_release
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
@@ -51,7 +52,6 @@ from apps.rollbacks.planning.reviewed_steps import RETAINED_GATE_CODE
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
 from apps.rollbacks.planning.switches import follow_switches
 from apps.rollbacks.planning.target_check import require_open_incident, require_reason_for_verdict, require_same_change
-from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.planning.undo import build_undo_definition, describe_repeated_mistake, require_undoable
 from apps.rollbacks.proposals.flag_restoration import build_restoration_input
@@ -69,19 +69,6 @@ class PreparedProposal(NamedTuple):
     draft: PlanDraft
 
 
-def select_target(incident: Incident, revision: Revision, target_ref: str | None) -> Deployment:
-    """Return the deployment in `incident.environment` that `target_ref` names, by default one from before the incident.
-
-    The live one stands in if the playbook needs none or names its own. Raises `InvalidInputError` unless one matches.
-    """
-    definition = get_definition(revision)
-    environment = incident.environment
-    is_named_by_steps = names_own_release(definition) and not target_ref
-    if environment.live and (is_named_by_steps or not needs_target(definition, environment)):
-        return environment.live
-    return resolve_target(incident, target_ref, definition.kind, TargetPolicy.UNREVIEWED)
-
-
 def prepare(
     incident: Incident,
     *,
@@ -95,6 +82,7 @@ def prepare(
     is_unattended_drill: bool = False,
     runs_custom_reads: bool = True,
     repair_schema: bool = False,
+    restore_database: bool = False,
     skip_hooks: bool = False,
     reason: str = "",
     request_reason: str = "",
@@ -110,7 +98,14 @@ def prepare(
     permissions.may_propose(by, environment).raise_if_denied()
     undone = Rollback.objects.get(pk=undoes_id) if undoes_id else None
     proposal_input = build_input(
-        incident, by=by, revision=revision, target=target, environment=environment, reason=reason, undone=undone
+        incident,
+        by=by,
+        revision=revision,
+        target=target,
+        environment=environment,
+        reason=reason,
+        undone=undone,
+        restore_database=restore_database,
     )
     proposal_input = replace(
         proposal_input,
@@ -125,6 +120,8 @@ def prepare(
     )
     if undone:
         return _prepare_undo(proposal_input, undone)
+    if restore_database or restores_release(proposal_input.definition):
+        read_catalogues(environment)  # a worker may not have seen the newest point yet
     proposal_input = follow_switches(proposal_input)
     require_open_incident(incident, proposal_input.definition.kind)
     if proposal_input.target not in (target, proposal_input.previous):  # a step names it
@@ -171,6 +168,7 @@ def build_input(
     environment: Environment,
     reason: str = "",
     undone: Rollback | None = None,
+    restore_database: bool = False,
 ) -> ProposalInput:
     """Check that the playbook and target can be used, and return what the planner needs except the playbook's inputs.
 
@@ -197,7 +195,7 @@ def build_input(
     if environment.live and (not has_target or (target == environment.live and names_own_release(definition))):
         target = environment.live
         replaced_release = environment.live
-    elif replaced_release == target:
+    elif replaced_release == target and not (restore_database or restores_release(definition)):
         raise InvalidInputError(f"{target.version} is already live. Select another target.", field="target")
     reason = " ".join(reason.split())[:500]
     if target != replaced_release:
@@ -213,6 +211,7 @@ def build_input(
         requester=by,
         rollback_id=new_id(),
         reason=reason,
+        restore_database=restore_database,
     )
 
 
@@ -423,6 +422,7 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         environment=environment,
         reason=plan.get("chosen_because", ""),
         repair_schema=plan.get("repair_schema", False),
+        restore_database=plan.get("restore_database", False),
         skip_hooks=plan.get("skip_hooks", False),
         undoes_id=rollback.undoes_id,
         rollback_id=None if approval_expired else rollback.pk,

@@ -1,4 +1,4 @@
-"""Proposes the undo of a rollback that made things worse, and withdraws one that is no longer needed."""
+"""Proposes the undo of a restore or a harmful rollback, and withdraws one that is no longer needed."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.flags import find_open_restoration
 from apps.rollbacks.outcomes.worse import find_open_undo
-from apps.rollbacks.planning.undo import require_undoable
+from apps.rollbacks.planning.undo import explain_obsolete_undo, require_undoable
 from apps.rollbacks.proposals.proposing import PreparedProposal, prepare, propose
 from apps.rollbacks.proposals.withdrawal import withdraw_proposal
 from apps.rollbacks.states import RollbackState
@@ -25,6 +25,7 @@ from apps.rollbacks.states import RollbackState
 def prepare_undo(run: Rollback, *, by: Person, request_reason: str = "") -> PreparedProposal:
     """Plan the return to the release that `run` replaced. Calls providers, so it must run outside a transaction."""
     permissions.may_propose(by, run).raise_if_denied()
+    run.environment = poll_host_now(run.environment)
     require_undoable(run)
     assert run.previous is not None
     return prepare(
@@ -33,8 +34,8 @@ def prepare_undo(run: Rollback, *, by: Person, request_reason: str = "") -> Prep
         revision=run.revision,
         target=run.previous,
         inputs=run.inputs,
-        environment=poll_host_now(run.environment),
-        reason=f"{run.reference} made things worse.",
+        environment=run.environment,
+        reason=f"{run.reference} made things worse." if run.made_worse else f"It undoes {run.reference}.",
         request_reason=request_reason,
         undoes_id=run.pk,
     )
@@ -78,7 +79,5 @@ def withdraw_obsolete_undos() -> int:
 
 def _withdraw(undo: Rollback) -> bool:
     assert undo.undoes_id is not None
-    run = Rollback.objects.get(pk=undo.undoes_id)
-    if run.is_still_worse:
-        return False
-    return withdraw_proposal(undo, reason=f"The failure after {run.reference} ended, or the release changed.")
+    reason = explain_obsolete_undo(Rollback.objects.get(pk=undo.undoes_id))
+    return withdraw_proposal(undo, reason=reason) if reason else False

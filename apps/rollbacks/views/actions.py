@@ -159,7 +159,7 @@ def create_takeover(request: Request, pk: UUID) -> HttpResponse:
 
 @require_POST
 def create_undo(request: Request, pk: UUID) -> HttpResponse:
-    """Propose the undo of a rollback that made things worse, and show its plan."""
+    """Propose the undo of a restore or of a rollback that made things worse, and show its plan."""
     rollback = get_rollback_or_404(request, pk)
     return redirect(proposals.propose_undo(rollback, proposals.prepare_undo(rollback, by=request.person)))
 

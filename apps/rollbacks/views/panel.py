@@ -38,7 +38,7 @@ from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.results import list_unassessed_ids
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
-from apps.rollbacks.outcomes.worse import find_worse_outcome
+from apps.rollbacks.outcomes.worse import find_restore_outcome, find_worse_outcome
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.presenters import LoadedRun
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
@@ -179,6 +179,7 @@ def _add_viewer_context(
         "can_propose": partial(may_propose, request.person, rollback),  # lazy, because a denial costs a query
         **options.build_context(rollback),
         **_build_worse_context(rollback, request.person),
+        "restore": find_restore_outcome(rollback),
         "report": _load_report(rollback, options),
         "step_controls": _build_step_controls(request, run, status, options),
     }

@@ -291,13 +291,16 @@ def build_precautions_risk(precautions: Sequence[str]) -> Risk:
 
 
 def _list_losses(review: PlanReview, window_start: datetime | None) -> Iterator[Risk]:
-    windows = {item.value["loses"]: item.value["window"] for item in review.destructive_previews}
+    previews = {item.value["loses"]: item.value for item in review.destructive_previews}
     losses = review.losses
     for item in losses:
         detail = ""
-        if (seconds := windows.get(item.value)) is not None:
-            window = format_duration(seconds)
+        preview = previews.get(item.value)
+        if preview and preview["window"] is not None:
+            window = format_duration(preview["window"])
             detail = f"The data loss window was {window} at planning time. It grows until the step starts."
+            if preview["can_undo"]:
+                detail += f" {preview['safety_copy']}"
         elif window_start and item is losses[-1]:  # it applies to all of them
             detail = f"The loss window starts {timezone.localtime(window_start):%-d %b, %H:%M %Z}."
         yield Risk(RiskRank.DATA_LOSS, item.text, detail, accept_value=item.value)
@@ -306,6 +309,8 @@ def _list_losses(review: PlanReview, window_start: datetime | None) -> Iterator[
 def _list_irreversible_steps(review: PlanReview) -> Iterator[Risk]:
     for item in review.destructive_previews:
         preview = item.value
+        if preview["can_undo"]:
+            continue
         sentences = [] if preview["interruptible"] else [f"It cannot be interrupted once sent to {preview['by']}."]
         sentences.append(f"Backup: {formatting.as_sentence(preview['safety_copy'])}")
         support = preview["support"]

@@ -123,6 +123,7 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
         reason=data["reason"],
         request_reason=submission.request_reason,
         repair_schema=page.form.repair_schema,
+        restore_database=page.form.restore_database,
         skip_hooks=page.form.skip_hooks,
     )
     preview = ProposalPreview.from_draft(proposal_input, draft)

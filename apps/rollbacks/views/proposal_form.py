@@ -45,6 +45,10 @@ class ProposalForm(SelectionForm):
         return self.get_text("repair_schema") == "on"
 
     @property
+    def restore_database(self) -> bool:
+        return self.get_text("restore_database") == "on"
+
+    @property
     def skip_hooks(self) -> bool:
         return self.get_text("skip_hooks") == "on"
 

@@ -16,6 +16,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.core.exceptions import NotFoundError
 from apps.core.forms import clean_or_raise
+from apps.databases.restore_points import find_fitting_point
 from apps.deployments.models import Deployment, Environment, ImageState, Reservation
 from apps.deployments.permissions import get_release_visibility
 from apps.deployments.scheduling import find_window, get_active_reservations
@@ -25,7 +26,7 @@ from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
 from apps.playbooks import lifecycle
 from apps.playbooks.defaults import PlaybookOption
-from apps.playbooks.definition import Definition, EffectKind, Input, Operation, predict_operations
+from apps.playbooks.definition import Definition, EffectKind, Input, Operation, predict_operations, restores_release
 from apps.playbooks.file_format import mark_required_inputs
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
@@ -222,6 +223,10 @@ class ProposalPage:
             self.submission, [preview], unstored_version=unstored_target.version if unstored_target else ""
         )
         target_risk = selected_option.risk if selected_option else None
+        if selected_target and target_risk and preview.assessment.schema_verdict.restore_step:
+            target_risk = select_worst_risk(self.environment, selected_target, None)  # the current schema is replaced
+            target_risk = target_risk.redact() if target_risk and not self._has_internal_access else target_risk
+        offers_restore = self.kind == "rollback" and not restores_release(definition)
 
         return {
             **summary.build_context(),
@@ -242,6 +247,9 @@ class ProposalPage:
             "needs_reason": _needs_reason(preview),
             "reason": self.form.get_text("reason"),
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
+            "restore_point": find_fitting_point(self.environment, selected_target.deployment)
+            if selected_target and offers_restore
+            else None,
             "stale_reasons": list(lifecycle.list_current_stale_reasons(playbook).values()),
             **self._build_inputs_context(definition, inputs),
             "has_required_inputs": any(spec.required for spec in _list_input_specs(definition, inputs)),
@@ -299,16 +307,22 @@ class ProposalPage:
         if self.kind != "rollback" or not self._has_internal_access:
             return None
         conflict = self._target_choice.schema_conflict
-        return build_schema_notice(conflict, preview, self.submission.origin_params) if conflict else None
+        return (
+            build_schema_notice(conflict, self._target_choice.restore, preview, self.submission.origin_params)
+            if conflict
+            else None
+        )
 
     def _list_target_options(self, selected: PlaybookOption, inputs: dict[str, object]) -> list[TargetOption]:
         """Return the selectable releases and whether each that has run before fits the current database schema."""
         if not selects_target(selected.definition, self.environment):
             return []
         is_rollback = self.kind == "rollback"
-        # The live release is selectable only to undo a rollout in progress.
+        # The live release is selectable only to undo a rollout in progress, or to restore one of its points.
         can_undo_rollout = is_rollback and self.environment.desired_id not in (None, self.environment.live_id)
-        targets = [target for target in self._target_page.targets if can_undo_rollout or not target.is_live]
+        live = self.environment.live
+        offers_live = can_undo_rollout or (is_rollback and live and find_fitting_point(self.environment, live))
+        targets = [target for target in self._target_page.targets if offers_live or not target.is_live]
         restored = [target.deployment for target in targets if is_restore(target.deployment, self.kind)]
         verdicts = self._assess_schema(restored, selected, inputs)
         has_internal_access = may(self.request.person, SEE_INTERNAL, self.environment)
@@ -381,6 +395,7 @@ class ProposalPage:
             requester=self.request.person,
             reason=self.form.get_text("reason"),
             repair_schema=self.form.repair_schema,
+            restore_database=self.form.restore_database,
             skip_hooks=self.form.skip_hooks,
         )
         return add_plan(preview)

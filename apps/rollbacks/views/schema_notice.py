@@ -8,7 +8,8 @@ from typing import NamedTuple
 from django.urls import reverse
 
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.planning.schema_conflicts import SchemaConflict
+from apps.rollbacks.planning.restore_choice import describe_missing_point
+from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict
 from apps.rollbacks.planning.target_choice import has_newer_release
 from apps.rollbacks.views.proposal_origin import build_proposal_url
 
@@ -21,7 +22,10 @@ class SchemaNotice(NamedTuple):
 
 
 def build_schema_notice(
-    conflict: SchemaConflict, preview: ProposalPreview, origin_params: Mapping[str, str]
+    conflict: SchemaConflict,
+    restore: RecommendedRollback | None,
+    preview: ProposalPreview,
+    origin_params: Mapping[str, str],
 ) -> SchemaNotice | None:
     """Return a notice if the selection has an unhandled schema risk, or is the alternative to one."""
     environment, recommended = conflict.environment, conflict.recommended
@@ -33,10 +37,13 @@ def build_schema_notice(
     if not preview.assessment.has_unhandled_schema_risk:
         return None
     title = f"{preview.target.version} does not fit the database."
-    if recommended is None and not has_newer_release(environment):
-        return SchemaNotice(title, conflict.advice)
+    if recommended is None and restore:
+        url = build_proposal_url([environment], **origin_params, **restore.form_params)
+        return SchemaNotice(title, f"{restore.target.deployment.version} has a restore point.", url, "Review restore")
     if recommended is None:
-        url = reverse("rollbacks:roll_forward", args=[environment.pk])
-        return SchemaNotice(title, conflict.advice, url, "Roll forward")
+        text = f"{conflict.advice} {describe_missing_point(environment, conflict)}".rstrip()
+        if not has_newer_release(environment):
+            return SchemaNotice(title, text)
+        return SchemaNotice(title, text, reverse("rollbacks:roll_forward", args=[environment.pk]), "Roll forward")
     url = build_proposal_url([environment], **origin_params, **recommended.form_params)
     return SchemaNotice(title, conflict.advice, url, "Use that plan")

@@ -6,18 +6,20 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from rollback_portal.adapters.compose.restores import RestoringHost
 from rollback_portal.sdk.contract import ActionCall, CommandLine, ConnectionConfig, Field, ResolvedParameters
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
-from rollback_portal.sdk.runners import ComposeDeployMode, JobKind
+from rollback_portal.sdk.runners import MAX_JOB_SECONDS, ComposeDeployMode, JobKind
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
+from rollback_portal.sdk.shared.restore_points import RESTORE_RELEASE, TAKE_RESTORE_POINT
 from rollback_portal.sdk.shared.runner_hosting import (
     ACTIONS,
     AFTER_SWITCH,
     DEFINITION_CHANGES,
+    DELIVERY_SECONDS,
     RESTORE_CONFIGURATION,
     SWITCH_OPTIONS,
     UPGRADE_INSTRUCTION,
-    RunnerHostingProvider,
 )
 
 DATA_STORES = "db|*[-_]db|db[-_]*|database|*postgres*|pg|pgbouncer|mysql*|mariadb*|mongo*|redis*|valkey*|rabbitmq|minio"
@@ -61,10 +63,11 @@ NEXT_ACTIONS: Mapping[str, Sequence[Consequence]] = {
         Consequence(NextAction.SCALE_UP, Effect.KEEPS),
     ),
 }
+MAX_CALL_SECONDS = MAX_JOB_SECONDS + DELIVERY_SECONDS
 SAFEGUARDS_VERSION = "0.12.0"  # of the runner; see `resolve_parameters`
 
 
-class Compose(RunnerHostingProvider):
+class Compose(RestoringHost):
     """A Compose project on a runner's server."""
 
     slug = "compose"
@@ -80,16 +83,17 @@ class Compose(RunnerHostingProvider):
     )
     # A switch sets the same images however often it runs, and the runner rejects one while another is running.
     # Planning withdraws this for an after_switch command that may change data.
-    actions = tuple(
+    actions = (
+        *(
+            replace(action, parameters=(DEPLOYMENT, *SWITCH_OPTIONS), commands=COMMANDS, safe_to_retry_manually=True)
+            if action.serves_traffic
+            else action
+            for action in ACTIONS
+        ),
         replace(
-            action,
-            parameters=(DEPLOYMENT, *SWITCH_OPTIONS),
-            commands=COMMANDS,
-            safe_to_retry_manually=True,
-        )
-        if action.serves_traffic
-        else action
-        for action in ACTIONS
+            RESTORE_RELEASE, parameters=(*RESTORE_RELEASE.parameters, *SWITCH_OPTIONS), call_seconds=MAX_CALL_SECONDS
+        ),
+        replace(TAKE_RESTORE_POINT, call_seconds=MAX_CALL_SECONDS),
     )
     support = "https://docs.docker.com/compose/support-and-feedback/"
 
@@ -97,14 +101,16 @@ class Compose(RunnerHostingProvider):
         """Return what a switch leaves as it is."""
         if not self.action(call.action).serves_traffic:
             return ()
+        is_restore = call.action == RESTORE_RELEASE.name
         files = "Only the images are rolled back. The Compose file and environment variables keep their current values."
         if call.parameters.get(RESTORE_CONFIGURATION.name):
             files = "The Compose file is not rolled back."
-        elif call.parameters.get(DEFINITION_CHANGES.name):
+        elif call.parameters.get(DEFINITION_CHANGES.name) or is_restore:
             files = "The Compose file and environment variables are not rolled back."
+        data = "Other volumes and databases" if is_restore else "Volumes and databases"
         if call.parameters.get(AFTER_SWITCH.name):
-            return (files, "Volumes and databases are not rolled back, except by the after_switch command.")
-        return (files, "Volumes and databases are not rolled back.")
+            return (files, f"{data} are not rolled back, except by the after_switch command.")
+        return (files, f"{data} are not rolled back.")
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Warn of the safeguards that the plan would have with a later runner."""

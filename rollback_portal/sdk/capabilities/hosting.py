@@ -10,6 +10,7 @@ from typing import Protocol, runtime_checkable
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.capabilities.variables import Variable
 from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.runners import RestorePointReport
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 RESUME_GITOPS_ACTION = "resume_gitops"  # see `ProductionPin.suspends_gitops`
@@ -148,6 +149,7 @@ class LiveRelease:
     Stable ones may be left out. One that keeps restarting or crashing fails the release's verification.
     `dependencies` includes those without a problem, and is None if the host does not report them.
     `has_workers` is whether the application has long-running processes that receive no requests, or None if unknown.
+    `restore_points` is None unless a runner keeps them for the project.
 
     A provider that can reuse references also sets `deployments` to all the deployments that it retains, from the same
     read, so that each reference in this report has a known identity.
@@ -170,6 +172,7 @@ class LiveRelease:
     has_workers: bool | None = None
     is_starting: bool = False
     is_switching: bool | None = None
+    restore_points: RestorePointReport | None = None
 
     @property
     def served_reference(self) -> str:

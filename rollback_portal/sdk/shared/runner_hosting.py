@@ -40,8 +40,17 @@ from rollback_portal.sdk.outcomes import (
     sanitise_text,
     sanitise_url,
 )
-from rollback_portal.sdk.runners import MAX_JOB_SECONDS, AfterSwitchSummary, Job, JobKind, JobResult, JobStatus
-from rollback_portal.sdk.shared import runner_jobs
+from rollback_portal.sdk.runners import (
+    MAX_JOB_SECONDS,
+    RESTORE_POINTS_KEY,
+    AfterSwitchSummary,
+    Job,
+    JobKind,
+    JobResult,
+    JobStatus,
+    RestorePointReport,
+)
+from rollback_portal.sdk.shared import restore_points, runner_jobs
 from rollback_portal.sdk.shared.action_handler import ActionHandler
 from rollback_portal.sdk.shared.hosting.actions import (
     DRAIN_RELEASE,
@@ -134,6 +143,7 @@ class TargetStatus:
     has_workers: bool | None = None
     is_starting: bool = False
     is_switching: bool | None = None
+    restore_points: RestorePointReport | None = None
 
     @property
     def summary(self) -> str:
@@ -208,12 +218,18 @@ class RunnerHostingProvider(BaseHostingProvider):
         """Return the plan's notes, given the result of the `preflight` job."""
         return _parse_notes(preflight.get("notes", ()))
 
+    def build_arguments(self, call: ActionCall) -> dict[str, object]:
+        """Return the arguments of a switch's job. Unset ones are left out, as a runner rejects any it does not know."""
+        names = [parameter.name for parameter in SWITCH_OPTIONS]
+        options = {name: call.parameters[name] for name in names if call.parameters.get(name)}
+        return {"release": call.parameters["deployment"], **options}
+
     def _review_switch(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Ask the runner whether it can switch to the release, and bind the call to its after_switch command."""
         command = self._find_after_switch(access)
         parameters = {**call.parameters, AFTER_SWITCH.name: command.fingerprint if command else ""}
         try:
-            data = self._read(access, "preflight", **_build_arguments(replace(call, parameters=parameters)))
+            data = self._read(access, "preflight", **self.build_arguments(replace(call, parameters=parameters)))
         except ProviderError as error:  # a warning is enough, because the runner checks again before it starts
             resolved = ResolvedParameters(notes=(("warning", f"The release could not be checked. {error}"),))
         else:
@@ -230,7 +246,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         try:
             notes = self.list_preflight_notes(data)
             refusals = [str(text) for text in data.get("refusals", ())]
-            next_actions = self.list_next_actions(data) if call.action == ROLLBACK.name else ()
+            next_actions = self.list_next_actions(data) if call.action != PROMOTE.name else ()
             parameters: dict[str, object] = {}
             if tokens := [str(token) for token in data.get("configuration_changes", ())]:
                 parameters = {RESTORE_CONFIGURATION.name: True, CONFIGURATION_CHANGES.name: tokens}
@@ -279,15 +295,14 @@ class RunnerHostingProvider(BaseHostingProvider):
         return confirm_drained(self.observe(access, call, attempt))
 
     def _run_switch(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        """Run the rollback job once and wait for its result."""
-        job = Job(
-            self.runner_kind,
-            _get_target_name(access),
-            "rollback",
-            _build_arguments(call),
-            read_only=False,
-            timeout_seconds=attempt.deadline_seconds,
-        )
+        return self._run_job(access, call, attempt, "rollback", self.build_arguments(call))
+
+    def _run_job(
+        self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, name: str, arguments: dict[str, Any]
+    ) -> Outcome:
+        """Run the named operation once and wait for its result."""
+        target, seconds = _get_target_name(access), attempt.deadline_seconds
+        job = Job(self.runner_kind, target, name, arguments, read_only=False, timeout_seconds=seconds)
         return self.classify_job_result(call, job.operation, runner_jobs.get_runner(access).run(job, attempt))
 
     def classify_job_result(self, call: ActionCall, operation: str, result: JobResult) -> Outcome:
@@ -334,6 +349,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             has_workers=status.has_workers,
             is_starting=status.is_starting,
             is_switching=status.is_switching,
+            restore_points=status.restore_points,
         )
         return live, status.pin
 
@@ -372,6 +388,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 has_workers=None if data.get("workers") is None else bool(data["workers"]),
                 is_starting=bool(data.get("is_starting")),
                 is_switching=None if data.get("is_switching") is None else bool(data["is_switching"]),
+                restore_points=restore_points.parse_report(data.get(RESTORE_POINTS_KEY)),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:
@@ -393,13 +410,6 @@ class RunnerHostingProvider(BaseHostingProvider):
 
 def _get_target_name(access: ConnectionConfig) -> str:
     return access.settings.get("target", "").strip()
-
-
-def _build_arguments(call: ActionCall) -> dict[str, object]:
-    """Return the arguments of a switch's job. Unset ones are left out, as a runner rejects any it does not know."""
-    names = [parameter.name for parameter in SWITCH_OPTIONS]
-    options = {name: call.parameters[name] for name in names if call.parameters.get(name)}
-    return {"release": call.parameters["deployment"], **options}
 
 
 def _add_after_switch(

@@ -170,6 +170,7 @@ class ReproposalBody(ResponseSchema):
     reason: str
     request_reason: str = Field("", exclude_if=lambda reason: not reason, description="Only for its author.")
     repair_schema: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
+    restore_database: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
     skip_hooks: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
 
 
