@@ -96,6 +96,7 @@ EXTENDED_GROUPS = (
             "test_end_to_end.py",
             *PROXY_AND_JOB_TESTS,
             "test_databases.py",
+            "restore_points/test_data_loss.py",
             "does_not_succeed[system_docker-fails]",
             "in_reach[system_docker-subnet]",
             "[system_docker-current CLI]",

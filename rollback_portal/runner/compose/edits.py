@@ -169,9 +169,9 @@ class Edits:
                 notes.append(("warning", f"{text} If the target needs a new migration, lift the hold and deploy it."))
         return notes
 
-    def build_files(self) -> dict[Path, str | None]:
+    def build_files(self, earlier_edits: Mapping[Path, str] | None = None) -> dict[Path, str | None]:
         """Return the new text of each file that changes, or None for a file that is deleted."""
-        texts: dict[Path, str | None] = {}
+        texts: dict[Path, str | None] = {**(earlier_edits or {})}
         for name, value in self.variables.items():
             for path in self.variable_files[name]:
                 text = texts.get(path) or files.read_file(path) or ""

@@ -7,30 +7,38 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import BinaryIO
 
 from rollback_portal.runner.system.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets.base import JobRejectedError
 
 
 @contextmanager
-def create_private_file(directory: Path, text: str) -> Iterator[Path]:
-    """Yield a temporary file with mode 0600.
+def open_private_file(directory: Path, prefix: str) -> Iterator[tuple[Path, BinaryIO]]:
+    """Yield an empty temporary file with mode 0600.
 
     Under the installed service it belongs to root, so that only Compose jobs, which have the capabilities, can use it.
     """
     with suspend_file_access():
-        descriptor, name = tempfile.mkstemp(dir=directory, prefix="configuration-")
+        descriptor, name = tempfile.mkstemp(dir=directory, prefix=prefix)
     try:
-        with open(descriptor, "wb") as file:
+        with open(descriptor, "w+b") as file:
             if has_only_file_capabilities():
                 os.fchown(descriptor, 0, 0)
-            file.write(text.encode(errors="surrogateescape"))
-            file.flush()
-            os.fsync(descriptor)
-        yield Path(name)
+            yield Path(name), file
     finally:
         with suspend_file_access():
             Path(name).unlink(missing_ok=True)
+
+
+@contextmanager
+def create_private_file(directory: Path, text: str) -> Iterator[Path]:
+    """Yield a temporary private file that has the text."""
+    with open_private_file(directory, "configuration-") as (path, file):
+        file.write(text.encode(errors="surrogateescape"))
+        file.flush()
+        os.fsync(file.fileno())
+        yield path
 
 
 def read_private_file(path: Path) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
-from typing import IO, Any, NamedTuple
+from typing import IO, Any, BinaryIO, NamedTuple
 
 from rollback_portal.runner.compose import podman
 from rollback_portal.runner.compose.containers import (
@@ -291,6 +291,14 @@ class Project:
         executable = shutil.which("docker", path=environment["PATH"]) or "docker"
         argv = [executable, "logs", "--timestamps", f"--tail={line_count}", container_id]
         return self.context.capture_combined(argv, str(self.settings.directory), environment)
+
+    def pipe_docker(self, *arguments: str, stdin: BinaryIO | None, stdout: BinaryIO | None) -> JobResult:
+        """Run the Docker CLI with files as its standard streams."""
+        environment = self.build_environment({})
+        argv = [shutil.which("docker", path=environment["PATH"]) or "docker", *arguments]
+        return self.context.run(
+            argv, str(self.settings.directory), environment, capture=True, stdin=stdin, stdout=stdout
+        )
 
     def list_image_names(self) -> list[list[str]]:
         """Return rows that have an image's ID, followed by tags and digests of that image."""

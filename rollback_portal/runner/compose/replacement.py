@@ -39,6 +39,7 @@ class Replacement:
         self.health = HealthWatch(self.project, self.before, wait_seconds)
         self.hook_seconds = wait_seconds
         self.failed_hooks: list[str] = []  # their services
+        self.has_created_containers = False
         dependants = [*rollback.dependants.recreated, *rollback.dependants.restarted]
         self.dependants = [service for service in dependants if service not in self.before.containers]
         proxies = [proxy for proxy in rollback.proxies if proxy.service not in dependants]
@@ -50,15 +51,30 @@ class Replacement:
             if any(container.is_unhealthy for container in self.before.all_containers[service])
         ]
 
-    def execute(self, after_switch: Callable[[], str] | None = None) -> JobResult:
-        """Edit the project, replace the containers, call `after_switch` and wait until they are healthy."""
+    def edit_project(self) -> str:
+        """Edit the files and move the tags. Return why a tag failed, or "". Raises JobRejectedError for the files."""
         rollback = self.rollback
         with rollback.restore.apply() if rollback.restore else nullcontext():
             rollback.edits.apply()
         for _level, note in rollback.list_edit_notes():
             self.project.context.log(note)
+        return rollback.edits.apply_tags()
+
+    def create_containers(self) -> str:
+        """Replace the containers without starting them. Return an error, or "". Raises UnfinishedCommandError."""
+        self.has_created_containers = True
+        return self._run_up(self.rollback.recreated_services, "--force-recreate", "--no-start")
+
+    def execute(
+        self, after_switch: Callable[[], str] | None = None, cut_over: Callable[[Replacement], None] | None = None
+    ) -> JobResult:
+        """Edit the project, replace the containers, call `after_switch` and wait until they are healthy.
+
+        `cut_over` calls `edit_project` and `create_containers` itself, between the steps of a database's restore.
+        """
+        failure = cut_over(self) if cut_over else self.edit_project()
         try:
-            if failure := rollback.edits.apply_tags():
+            if failure:
                 return self._verify(failure)
             failure = self._recreate()
             is_restart_deferred = self._can_defer_restart()
@@ -89,8 +105,8 @@ class Replacement:
         if not services:
             return ""
         if not self.rollback.hooks.tokens and not self._list_health_dependencies(services):
-            return self._run_up(services, "--force-recreate")
-        failure = self._run_up(services, "--force-recreate", "--no-start")
+            return self._run_up(services, "--no-recreate" if self.has_created_containers else "--force-recreate")
+        failure = "" if self.has_created_containers else self.create_containers()
         pending = list(services)
         while pending and not failure:
             batch = self._select_next_to_start(pending)

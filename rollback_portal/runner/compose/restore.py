@@ -63,7 +63,7 @@ class ConfigurationRestore:
         }
 
         self._edits = self._plan_edits(configured)
-        files = self._build_files()
+        files = self.build_files()
         require_writable(files)
         self._config = self.preview(Hold.read(project).text, {}) if files else state.config
         self._check(self._config)
@@ -103,7 +103,7 @@ class ConfigurationRestore:
         """Write the files and verify them with Compose. They are changed back if that or the block fails."""
         originals: dict[Path, str | None] = {}
         try:
-            for path, text in self._build_files().items():
+            for path, text in self.build_files().items():
                 original = read_file(path)
                 write_file(path, text)
                 originals[path] = original
@@ -151,7 +151,8 @@ class ConfigurationRestore:
         paths = " ".join(entry["path"] for entry in self._reader.templates.list_env_file_templates(difference.service))
         return [difference.name, *REFERENCE_PATTERN.findall(paths)]
 
-    def _build_files(self) -> dict[Path, str]:
+    def build_files(self) -> dict[Path, str]:
+        """Return the new text of each env file that changes."""
         return {path: edit_assignments(read_file(path) or "", values) for path, values in self._edits.items()}
 
     def preview(self, override_text: str, variables: Mapping[str, str]) -> ProjectConfig:
@@ -160,7 +161,7 @@ class ConfigurationRestore:
         with ExitStack() as stack:
             copies = {
                 str(path): str(stack.enter_context(create_private_file(context.state_directory, text)))
-                for path, text in self._build_files().items()
+                for path, text in self.build_files().items()
             }
             overrides = []
             for service in self.project_state.config.services:

@@ -44,11 +44,14 @@ class Rollback:
         restore_mode: RestoreMode = RestoreMode.IF_RISKY,
         after_switch: AfterSwitchCommand | None = None,
         skip_hooks: bool = False,
+        replaces_all: bool = False,
+        live_reference: str = "",
     ) -> None:
         """Plan the switch to `release` and check that it can be made. Raises JobRejectedError if not.
 
         `local_images` maps image names to IDs. If it is omitted, Docker is queried and missing images are pulled.
-        Without `restore`, the configuration is left as it is.
+        Without `restore`, the configuration is left as it is. With `replaces_all`, every service of the application
+        gets new containers, and one that the release lacks gets them from its current image.
         """
         if not local_images:
             local_images = pull_missing_images(history, state, release)
@@ -56,6 +59,7 @@ class Rollback:
         self.project = project
         self.project_state = state
         self.release = release
+        self.live_reference = live_reference
         self.restore = restore
         self.after_switch = after_switch  # None unless this switch runs the command
         self.literal_names = history.literal_names
@@ -65,10 +69,15 @@ class Rollback:
             raise JobRejectedError(
                 f"No service of {release.version} is part of the application now. {CORRECTION_ADVICE}"
             )
+        if replaces_all:
+            added = {name: items[0] for name, items in state.containers.items() if items and name not in self.images}
+            self.images |= history.describe_container_images(added)
         history_images = history.get_images_by_id().values()
         self.labels = {image.id: image.label for image in history_images}
         self.definitions = DefinitionRestore(state, history, release, restore_mode)
-        self.restarted_services = [service for service in self.images if self._needs_new_containers(service)]
+        self.restarted_services = [
+            service for service in self.images if replaces_all or self._needs_new_containers(service)
+        ]
         self.dependants = find_dependants(state, self.restarted_services)
         self._check_files_in_use()
 

@@ -3,55 +3,50 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC, datetime
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from pathlib import Path
 
 from rollback_portal.runner.compose import access, logs
 from rollback_portal.runner.compose.after_switch import AFTER_SWITCH_KEYS, AfterSwitchCommand, parse_after_switch
 from rollback_portal.runner.compose.after_switch_run import (
-    AfterSwitchRun,
     read_unfinished_release,
-    require_approved_command,
 )
-from rollback_portal.runner.compose.definition_restore import RestoreMode
-from rollback_portal.runner.compose.edits import Hold
-from rollback_portal.runner.compose.history import MAX_RELEASES, History, Release, Switch
-from rollback_portal.runner.compose.image_identity import locate_images
-from rollback_portal.runner.compose.image_protection import protect_images
-from rollback_portal.runner.compose.images import ImageName
-from rollback_portal.runner.compose.job_images import JobImages
-from rollback_portal.runner.compose.job_volumes import JobVolumeRecords
-from rollback_portal.runner.compose.plan_notes import PlanNotes
-from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings, Role
-from rollback_portal.runner.compose.release_report import serialise_release
-from rollback_portal.runner.compose.replacement import Replacement
-from rollback_portal.runner.compose.restore import ConfigurationRestore
+from rollback_portal.runner.compose.history import MAX_RELEASES
+from rollback_portal.runner.compose.project import Project, ProjectSettings, Role
 from rollback_portal.runner.compose.rollback import Rollback
-from rollback_portal.runner.compose.rollout import serialise_rollout
+from rollback_portal.runner.compose.service_start import list_restartable_services, start_service
 from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.compose.status import read_status
 from rollback_portal.runner.compose.status_cache import CachedProject, StatusCache
 from rollback_portal.runner.compose.switch_request import SwitchRequest
-from rollback_portal.runner.compose.workers import list_workers
+from rollback_portal.runner.compose.switching import Switcher, run_preflight
 from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.databases.reading import read_catalogue
 from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Database, parse_databases
 from rollback_portal.runner.postgres import catalogue_query
 from rollback_portal.runner.protocol import LOGS_OPERATION, READ_LOGS_KEY, Job, JobResult, JobStatus
-from rollback_portal.runner.system.locks import hold_lock, is_locked
+from rollback_portal.runner.recovery_protocol import (
+    ALLOW_RESTART_COMMAND,
+    ALLOW_RESTART_KEY,
+    ENABLE_RESTORE_POINTS_COMMAND,
+    RESTARTABLE_SERVICES_KEY,
+    RESTORE_POINTS_KEY,
+    RecoveryOperation,
+)
+from rollback_portal.runner.restore_points import recovery
+from rollback_portal.runner.restore_points.jobs import POINT_OPERATIONS, RestorePoints, parse_restore_points
+from rollback_portal.runner.restore_points.store import PointStore
 from rollback_portal.runner.targets.access import AccessKind, AccessProblem
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
-from rollback_portal.text import join_names
 
 KEYS = (
     *("title", "url", "directory", "project", "files", "env_file", "services", "roles", "compose_command"),
     *("keep_releases", "health_timeout_seconds", "timeout_seconds", "databases", READ_LOGS_KEY, *AFTER_SWITCH_KEYS),
+    *(RESTORE_POINTS_KEY, ALLOW_RESTART_KEY),
 )
 DEFAULT_TIMEOUT_SECONDS, DEFAULT_HEALTH_TIMEOUT_SECONDS, READ_TIMEOUT_SECONDS = 300.0, 120.0, 20.0
 DEFAULT_KEEP_RELEASES = 5
-HISTORY_LOCK, SWITCH_LOCK = "history.lock", "switch.lock"  # files, because a local rollback is another process
 
 
 @dataclass(frozen=True)
@@ -68,7 +63,13 @@ class ComposeTarget:
     databases: Mapping[str, Database]
     after_switch: AfterSwitchCommand | None = None
     allows_logs: bool = False
+    allows_restart: bool = False
+    restore_points: RestorePoints | None = None
     status_cache: StatusCache = field(default_factory=StatusCache, compare=False, repr=False)
+
+    @property
+    def switcher(self) -> Switcher:
+        return Switcher(self.title, self.settings, self.keep_releases, self.health_timeout_seconds, self.after_switch)
 
     def describe(self) -> dict[str, object]:
         """Return the title, the URL, the directory, the time limit of a rollback and the databases."""
@@ -80,12 +81,14 @@ class ComposeTarget:
             "databases": {database.id: {"engine": database.engine.value} for database in self.databases.values()},
             "after_switch": asdict(self.after_switch.summarise()) if self.after_switch else None,
             READ_LOGS_KEY: self.allows_logs,
+            RESTORE_POINTS_KEY: asdict(self.restore_points.support) if self.restore_points else None,
+            ALLOW_RESTART_KEY: self.allows_restart,
         }
 
     def prepare(self, job: Job) -> PreparedJob:
         """Accept `status`, `logs`, `catalogue` with a database, and `preflight` and `rollback` with a release.
 
-        `SwitchRequest` has the other arguments of those two.
+        `SwitchRequest` has the other arguments of those two, and `RecoveryOperation` the other operations.
         """
         if job.operation == "status" and not job.arguments:
             return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
@@ -106,6 +109,20 @@ class ComposeTarget:
                 read_only=True,
                 timeout_seconds=catalogue_query.READ_TIMEOUT_SECONDS,
             )
+        if job.operation in POINT_OPERATIONS or (job.operation == "preflight" and "point" in job.arguments):
+            if self.restore_points is None:
+                raise JobRejectedError(
+                    f"“{self.title}” does not allow restore points. To allow them, run "
+                    f"“{ENABLE_RESTORE_POINTS_COMMAND}” on the server."
+                )
+            return self.restore_points.prepare(job, self.switcher)
+        if job.operation in (RecoveryOperation.START, RecoveryOperation.RESTART) and set(job.arguments) == {"service"}:
+            if not self.allows_restart:
+                raise JobRejectedError(
+                    f"“{self.title}” does not allow starting or restarting services. To allow it, run "
+                    f"“{ALLOW_RESTART_COMMAND}” on the server."
+                )
+            return PreparedJob(partial(self._start_service, job), read_only=False, timeout_seconds=self.timeout_seconds)
         request = SwitchRequest.parse(job.arguments)
         if job.operation not in ("preflight", "rollback") or request is None:
             raise JobRejectedError(f"“{self.title}” does not support this operation or its arguments.")
@@ -130,300 +147,40 @@ class ComposeTarget:
         return {service: asdict(entry) for service, entry in state.classifications.items() if not entry.is_confirmed}
 
     def _report_status(self, context: JobContext) -> JobResult:
-        """Update the history, and report the running release, the known releases and any hold.
-
-        A hold is the block that a rollback writes to the Compose override file to pin images.
-        """
-        # SWITCH_LOCK is locked during a rollback. Check it before and after the reads, in case one overlaps them.
-        was_rolling_back = is_locked(context.state_directory / SWITCH_LOCK)
+        """Report the status. The service runs this when it starts and at every poll, so it also recovers a restore."""
+        recovery_error = recovery.try_recovery(Project(self.settings, context), waits=False)
         project = CachedProject(self.settings, context, self.status_cache)
-        state = ProjectState.read(project)
-        hold = Hold.read(project)
-        local_images = project.list_local_images()
-        is_rolling_back = was_rolling_back or is_locked(context.state_directory / SWITCH_LOCK)
-
-        with hold_lock(context.state_directory / HISTORY_LOCK):
-            history = History(project)
-            state = _detect_partial_deployment(history, state, hold)
-            if is_rolling_back:  # do not record the intermediate state of a rollback
-                current = history.find(state.image_ids)
-            else:
-                current = self._record(history, state, local_images)
-            current_reference = current.reference if current else ""
-            pending = None  # a release that is configured but not running
-            if not is_rolling_back and (current or not state.image_ids):
-                pending = _find_pending_release(history, state, current_reference, local_images)
-            hold_report = None
-            warnings = [*project.warnings, *history.configurations.list_access_warnings()]
-            if current and pending and _has_bypassed_hold(history, current, pending, hold):
-                warnings.append(
-                    f"{current.version} was deployed without {hold.path}, whose hold still pins {pending.version}. "
-                    f"To remove the hold, run “{hold.lift_command}” on the server."
-                )
-            elif hold.services:  # some services are pinned
-                hold_report = _report_hold(project, state, hold, history, local_images)
-                if hold.restored_keys and hold_report["blocked_release"] == current_reference:
-                    hold_report["blocked_release"] = ""  # the files name its images, but with another definition
-                if current and not is_rolling_back:
-                    hold_report["pending_release"] = pending.reference if pending else ""
-            history.save(current_reference)
-        project.update_cache(state.config.name)
-
-        labels = {image_id: image.label for image_id, image in history.get_images_by_id().items()}
-        detail = state.describe(labels)
-        if pending:
-            detail += f" The project already names {pending.version}, so “docker compose up” would start it."
-        if state.image_ids and not current and not is_rolling_back:
-            detail += " A change of configuration has reached only some of the containers."
-        data = {
-            "current": current_reference,
-            "detail": context.mask(detail),
-            "problem": "A rollback is in progress." if is_rolling_back else state.problem,
-            "is_switching": is_rolling_back,
-            "is_starting": bool(current) and not is_rolling_back and state.is_starting,
-            "releases": [serialise_release(release, history, local_images) for release in history.list_releases()],
-            "configurations": history.configurations.serialise_variables(history.literal_names),
-            "warnings": warnings,
-            "hold": hold_report,
-            "unfinished_release": read_unfinished_release(context.state_directory) if self.after_switch else "",
-            "rollout": serialise_rollout(state) if current and not is_rolling_back else {},
-            "processes": state.serialise_processes() if current else None,
-            "dependencies": state.serialise_dependencies(),
-            "workers": list_workers(state, project.proxies) if current else None,
-            "role_notes": state.list_role_notes(with_application=True),
-        }
+        state, data = read_status(project, self.keep_releases, may_record=not recovery_error)
+        data["unfinished_release"] = read_unfinished_release(context.state_directory) if self.after_switch else ""
+        if recovery_error and not data["is_switching"]:
+            data["problem"] = context.mask(recovery_error)
+        store = PointStore(context.state_directory)
+        store.delete_expired()  # also once the consent is withdrawn
+        if self.restore_points:
+            data[RESTORE_POINTS_KEY] = asdict(store.read().build_report(self.restore_points.database))
+        if self.allows_restart:
+            data[RESTARTABLE_SERVICES_KEY] = [asdict(entry) for entry in list_restartable_services(project, state)]
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
-    def _record(self, history: History, state: ProjectState, local_images: Mapping[str, str]) -> Release | None:
-        """Add the running release to the history, update its health, and return it.
-
-        While the containers are in an intermediate state, only look the release up, which may return None.
-        """
-        if is_locked(history.project.context.state_directory / SWITCH_LOCK):
-            return history.find(state.image_ids)
-        history.definitions.observe(state)
-        JobVolumeRecords(history.project).observe(state)
-        was_history_empty = not history.releases
-        release = history.record(state) if state.image_ids else None  # else containers are missing or mixed
-        if release:
-            history.definitions.assign(release.reference, state)
-            if state.problem:
-                history.mark_unhealthy(release)
-            else:
-                history.mark_served(release)
-            if was_history_empty:  # on first use, offer the older images on this host as rollback targets
-                history.add_older_local_images(release, local_images)
-        locate_images(history, state, local_images)
-        protect_images(history, state.running_image_ids, self.keep_releases, local_images)
-        return history.releases[release.reference] if release else None
+    def _start_service(self, job: Job, context: JobContext) -> JobResult:
+        return start_service(
+            Project(self.settings, context),
+            str(job.arguments["service"]),
+            self.health_timeout_seconds,
+            is_restart=job.operation == RecoveryOperation.RESTART,
+        )
 
     def _run_preflight(self, request: SwitchRequest, context: JobContext) -> JobResult:
-        """Plan the rollback without running it, and report the plan's notes or why it would be refused."""
-        data: dict[str, object] = {"deploy_mode": None}
-        for key in ("notes", "refusals", "risks", "mismatches", "configuration_changes", "definition_changes"):
-            data[key] = []
-        try:
-            rollback = self._plan(request, context)
-            plan_notes = PlanNotes(rollback)
-            notes = plan_notes.list_notes()
-            if rollback.after_switch:
-                data["after_switch"] = asdict(rollback.after_switch.summarise())
-                notes += [*rollback.after_switch.list_notes(), *JobImages.plan(rollback).list_notes()]
-            data["notes"] = [[level, context.mask(text)] for level, text in notes]
-        except JobRejectedError as error:
-            data["refusals"] = [context.mask(str(error))]
-        else:
-            definitions = rollback.definitions
-            data["deploy_mode"] = rollback.deploy_mode
-            data["mismatches"] = [
-                context.mask(risk)
-                for risk in (*definitions.list_risks(), *rollback.hooks.list_risks(), *plan_notes.list_mismatches())
-            ]
-            tokens = definitions.list_required_tokens() | definitions.list_undo_tokens()
-            data["definition_changes"] = sorted(tokens.union(rollback.hooks.tokens.values()))
-            data["has_hooks"] = bool(rollback.hooks.tokens)
-            if rollback.restore:
-                data["risks"] = [context.mask(risk) for risk in rollback.restore.list_risks()]
-                data["configuration_changes"] = sorted(rollback.restore.tokens)
-        return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
+        return run_preflight(partial(self._plan_rollback, request, context), context)
 
     def _roll_back(self, request: SwitchRequest, context: JobContext) -> JobResult:
-        rollback = self._plan(request, context)
-        require_approved_command(rollback, request.after_switch)
-        command = rollback.after_switch
-        after_switch = AfterSwitchRun(rollback, command, request.after_switch) if command else None
-        if rollback.restore and any(token not in request.configuration_changes for token in rollback.restore.tokens):
-            raise JobRejectedError(
-                "The configuration is not the one that was reviewed, so it is not restored. Plan the rollback again."
-            )
-        if any(token not in request.definition_changes for token in rollback.definitions.list_required_tokens()):
-            raise JobRejectedError(
-                f"The ports or commands differ from those of {rollback.release.version} in a way that was not "
-                "reviewed. Plan the rollback again."
-            )
-        rollback.hooks.require_reviewed(request.definition_changes)
-        with hold_lock(context.state_directory / SWITCH_LOCK):
-            if after_switch:
-                after_switch.begin()
-            with hold_lock(context.state_directory / HISTORY_LOCK):
-                history = History(rollback.project)
-                # If services were added or removed since the target release, the resulting set of images differs from
-                # its original one. Record that set as an alias, so that it is still recognised as the target.
-                history.add_alias(rollback.expected_image_ids, rollback.release.reference)
-                history.switch = Switch(rollback.release.reference, restores_configuration=bool(rollback.restore))
-                history.save()
-            wait_seconds = max(1, round(self.health_timeout_seconds))
-            result = Replacement(rollback, wait_seconds).execute(after_switch.execute if after_switch else None)
-        # Record the result before the team can change it. If that fails, the next status job does it.
-        with suppress(JobRejectedError):
-            _state, _history, current_reference = self._refresh_history(rollback.project)
-            if rollback.restore and result.exit_code == 0 and current_reference != rollback.release.reference:
-                message = "The containers were replaced, but their configuration still differs from the target's."
-                result = JobResult(JobStatus.FINISHED, message, exit_code=1, data={"changed": True})
-        if self.after_switch and not after_switch:
-            return replace(
-                result, message=f"{result.message} The after_switch command was not in the plan, so it did not run."
-            )
-        return after_switch.finish(result) if after_switch else result
+        return self.switcher.execute(self._plan_rollback(request, context), request)
 
-    def _refresh_history(self, project: Project) -> tuple[ProjectState, History, str]:
-        """Record the running release. Return the state, the history and that release's reference, if it has one."""
-        state = ProjectState.read(project)
-        with hold_lock(project.context.state_directory / HISTORY_LOCK):
-            history = History(project)
-            state = _detect_partial_deployment(history, state, Hold.read(project))
-            current = self._record(history, state, project.list_local_images())
-            current_reference = current.reference if current else ""
-            history.save(current_reference)
-        return state, history, current_reference
-
-    def _plan(self, request: SwitchRequest, context: JobContext) -> Rollback:
-        """Record the running release, then return the checked rollback. Raises JobRejectedError.
-
-        The configuration is restored if the request asks for it, or if nothing else differs.
-        """
-        project = Project(self.settings, context)
-        state, history, current_reference = self._refresh_history(project)
-        release = history.get(request.release)
-        if release is None:
-            raise JobRejectedError(f"The history of “{self.title}” does not have this release. Select another target.")
-        is_other_release = current_reference != release.reference
-        is_configuration_only = is_other_release and _differs_only_in_configuration(history, state, release)
-        restore = None
-        if request.restore_configuration or is_configuration_only:
-            restore = ConfigurationRestore(project, state, history, release)
-        mode = RestoreMode.IF_RISKY
-        if request.keep_definition:
-            mode = RestoreMode.NEVER
-        elif request.restore_configuration and not is_configuration_only:
-            mode = RestoreMode.ALWAYS
-        command = self.after_switch if request.after_switch else None
-        if command and (problem := command.get_start_problem()):
-            raise JobRejectedError(problem)
-        rollback = Rollback(
-            project,
-            state,
-            history,
-            release,
-            restore=restore,
-            restore_mode=mode,
-            after_switch=command,
-            skip_hooks=request.skip_hooks,
-        )
-        has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now
-        if is_other_release and has_same_images and not restore:
-            raise JobRejectedError(
-                f"{release.version} differs from the current release only in which services exist, and a rollback "
-                "does not change the Compose file."
-            )
+    def _plan_rollback(self, request: SwitchRequest, context: JobContext) -> Rollback:
+        recovery.require_recovery(Project(self.settings, context), waits=False)
+        rollback = self.switcher.plan(request, context)
+        recovery.require_own_database(rollback)
         return rollback
-
-
-def _differs_only_in_configuration(history: History, state: ProjectState, release: Release) -> bool:
-    """Return whether a release that is not running has the running images.
-
-    If containers are missing, as after `docker compose down`, the release that ran last stands for them.
-    """
-    if state.image_ids:
-        return release in history.list_matches(state.image_ids)
-    last = history.list_by_last_run()[0]
-    has_other_images = any(state.get_image_ids(name) - {last.image_ids.get(name)} for name in state.containers)
-    return not has_other_images and release != last and release in history.list_matches(last.image_ids)
-
-
-def _detect_partial_deployment(history: History, state: ProjectState, hold: Hold) -> ProjectState:
-    """Return the state, with the configuration that would apply if no images were pinned (`hold`).
-
-    Pins can hide that services normally share an image. With that configuration, the state can report a deployment
-    that updated only some of them. It is not needed if nothing is pinned or a known release is running.
-    """
-    if not hold.services or history.find(state.image_ids):
-        return state
-    config_without_hold = history.project.preview_config(hold.text_without_hold, variables={})
-    services_defined_only_by_hold = state.containers.keys() - config_without_hold.services.keys()
-    if services_defined_only_by_hold:
-        return state
-    return replace(state, config_without_hold=config_without_hold)
-
-
-def _find_pending_release(
-    history: History, state: ProjectState, current_reference: str, local_images: Mapping[str, str]
-) -> Release | None:
-    """Return the release that `docker compose up` would start instead of the current one, if it is in the history."""
-    configured_image_ids = _resolve_image_ids(history.project, state.config, local_images)
-    configured_release = history.find(configured_image_ids)
-    if configured_release and configured_release.reference != current_reference:
-        return configured_release
-    return None
-
-
-def _has_bypassed_hold(history: History, current: Release, held: Release, hold: Hold) -> bool:
-    """Return whether images from after the hold replaced every held image, as when `-f` omits the hold's file."""
-    has_held_image = any(current.image_ids.get(service) == held.image_ids.get(service) for service in hold.services)
-    # Omitting the file can also change variables, which makes a new release of the images that were rolled back.
-    first_seen_at = min(release.created_at for release in (current, *history.list_matches(current.image_ids)))
-    return bool(hold.services) and not has_held_image and first_seen_at > hold.written_at
-
-
-def _report_hold(
-    project: Project, state: ProjectState, hold: Hold, history: History, local_images: Mapping[str, str]
-) -> dict[str, str]:
-    """Describe a hold: the block in the Compose override file that pins images after a rollback.
-
-    The blocked release is the one that would run without it. It is added to the history for a later roll-forward.
-    """
-    unpinned_config = project.preview_config(hold.text_without_hold, variables={})
-    image_ids = _resolve_image_ids(project, unpinned_config, local_images)
-    blocked_release = history.find(image_ids)
-    are_all_images_local = all(image_ids.values())
-    if blocked_release is None and are_all_images_local:
-        names_by_id = {image_id: unpinned_config.get_image(service) for service, image_id in image_ids.items()}
-        images_by_id = history.describe_images(names_by_id)
-        images = {service: images_by_id[image_id] for service, image_id in image_ids.items()}
-        created_at = datetime.now(UTC).isoformat()
-        history.recognise(images.values())
-        blocked_release = history.find(image_ids) or history.add(images, created_at, has_served=False)
-    past_releases = [release for release in history.list_releases() if release.has_served is not False]
-    past_images = [image for release in past_releases for image in release.images.values()]
-    blocked_names = hold.list_blocked_images(unpinned_config, local_images, state.running_image_ids, past_images)
-    blocked_images = ", ".join(blocked_names)
-    reason = f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}."
-    if hold.restored_keys:
-        reason += f" It also overrides the {join_names(hold.restored_keys)} in the Compose file."
-    if blocked_images:
-        reason += f" The project now names {blocked_images}, which is not running."
-    return {
-        "since": hold.written_at,
-        "reason": project.context.mask(f"{reason} {hold.describe_lifting()}"),
-        "blocked_images": project.context.mask(blocked_images),
-        "blocked_release": blocked_release.reference if blocked_release else "",
-    }
-
-
-def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Mapping[str, str]) -> dict[str, str]:
-    """Return the ID of the image that each service would start with, or "" if it is not on the server."""
-    names = {service: ImageName.parse(config.get_image(service)) for service in project.select_services(config)}
-    return {service: local_images.get(name.key, "") for service, name in names.items()}
 
 
 def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
@@ -452,6 +209,7 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
         variables=environment.variables,
         roles=roles,
     )
+    databases = parse_databases(values)
     return ComposeTarget(
         title=values.get_text("title", name),
         url=values.get_text("url", ""),
@@ -460,7 +218,9 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
         health_timeout_seconds=health_seconds,
         timeout_seconds=timeout_seconds,
         secrets=environment.secrets,
-        databases=parse_databases(values),
+        databases=databases,
         after_switch=parse_after_switch(values, environment.secrets),
         allows_logs=values.get_boolean(READ_LOGS_KEY, False),
+        allows_restart=values.get_boolean(ALLOW_RESTART_KEY, False),
+        restore_points=parse_restore_points(values, databases, timeout_seconds),
     )

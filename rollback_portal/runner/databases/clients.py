@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from typing import BinaryIO
 
 from rollback_portal.runner.compose.project import Project, has_succeeded
 from rollback_portal.runner.databases.containers import ServiceContainer
 from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE
 from rollback_portal.runner.postgres.catalogue_query import CONNECTION_FAILED_EXIT_CODE, STATEMENT_TIMEOUT_SECONDS
-from rollback_portal.runner.protocol import DatabaseEngine, JobStatus
+from rollback_portal.runner.protocol import DatabaseEngine, JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.runner.targets.postgres import PSQL_OPTIONS
 
@@ -35,11 +36,13 @@ lookup() {
 }
 """
 # An env file that the application shares can name another host, so both scripts ignore host names.
-PSQL_SCRIPT = rf"""
+POSTGRES_LOGIN_SCRIPT = r"""
 case $PGHOST in /*) ;; *) unset PGHOST ;; esac
 unset PGHOSTADDR PGSERVICE
-export PGUSER="${{user:-postgres}}" PGPASSWORD="$password" PGDATABASE="$database"
-export PGAPPNAME=rollback-portal PGCONNECT_TIMEOUT=5 PGCLIENTENCODING=UTF8
+export PGUSER="${user:-postgres}" PGPASSWORD="$password" PGDATABASE="$database" PGCONNECT_TIMEOUT=5
+"""
+PSQL_SCRIPT = rf"""{POSTGRES_LOGIN_SCRIPT}
+export PGAPPNAME=rollback-portal PGCLIENTENCODING=UTF8
 export PGOPTIONS="-c search_path=pg_catalog -c default_transaction_read_only=on \
     -c statement_timeout={STATEMENT_TIMEOUT_SECONDS}s"
 printf '%s\n' "$ROLLBACK_PORTAL_SQL" | psql {" ".join(PSQL_OPTIONS)} --set=VERBOSITY=sqlstate "$@"
@@ -60,6 +63,16 @@ class Login:
     user_variables: tuple[str, ...]
     password_variables: tuple[str, ...]
     client_options: tuple[str, ...] = ()
+
+    def build_command(self, database_name: str, script: str) -> list[str]:
+        """Return a command that runs the script with $database, $user, $password, and the client's options in $@."""
+        script = (
+            f"{LOOKUP_FUNCTION}database=$1; shift\n"
+            f"lookup {' '.join(self.user_variables)}; user=$value\n"
+            f"lookup {' '.join(self.password_variables)}; password=$value\n"
+            f"{script}"
+        )
+        return ["sh", "-c", script, "sh", database_name, *self.client_options]
 
 
 @dataclass(frozen=True)
@@ -113,18 +126,20 @@ class Client:
         self._program = PROGRAMS[engine]
         self._logins = self._program.logins
 
+    def run_script(
+        self, database_name: str, script: str, stdin: BinaryIO | None = None, stdout: BinaryIO | None = None
+    ) -> JobResult:
+        """Run a shell script with the login that `run_sql` has found. Its output can quote rows and credentials."""
+        command = self._logins[0].build_command(database_name, script)
+        options = ["--interactive"] if stdin else []
+        return self._project.pipe_docker("exec", *options, self._container.id, *command, stdin=stdin, stdout=stdout)
+
     def run_sql(self, database_name: str, sql: str) -> str:
         """Run statements in a new session and return their output. Raises JobRejectedError."""
         service = self._container.service
         label = f"{service}:{database_name}"
         for login in self._logins:
-            script = (
-                f"{LOOKUP_FUNCTION}database=$1; shift\n"
-                f"lookup {' '.join(login.user_variables)}; user=$value\n"
-                f"lookup {' '.join(login.password_variables)}; password=$value\n"
-                f"{self._program.script}"
-            )
-            command = ["sh", "-c", script, "sh", database_name, *login.client_options]
+            command = login.build_command(database_name, self._program.script)
             result = self._project.run_docker("exec", f"--env=ROLLBACK_PORTAL_SQL={sql}", self._container.id, *command)
             if has_succeeded(result):
                 self._logins = (login,)

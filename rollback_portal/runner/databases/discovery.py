@@ -16,7 +16,7 @@ from rollback_portal.runner.compose.project import Project, ProjectConfig, Role,
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.databases.clients import Client
 from rollback_portal.runner.databases.containers import Mount, ServiceContainer, get_containers
-from rollback_portal.runner.databases.settings import Database
+from rollback_portal.runner.databases.settings import RESTORE_DATABASE_PATTERN, Database
 from rollback_portal.runner.protocol import DatabaseEngine
 from rollback_portal.runner.sqlite.pages import is_database
 from rollback_portal.runner.targets.base import JobRejectedError
@@ -118,7 +118,8 @@ def _list_server_databases(project: Project, container: ServiceContainer, role: 
         return []
     client = Client(project, container, engine)
     if engine is DatabaseEngine.POSTGRES:
-        names = json.loads(client.run_sql("postgres", POSTGRES_DATABASES_QUERY)) or ["postgres"]
+        names = json.loads(client.run_sql("postgres", POSTGRES_DATABASES_QUERY))
+        names = [name for name in names if not RESTORE_DATABASE_PATTERN.fullmatch(name)] or ["postgres"]
     else:
         lines = client.run_sql("information_schema", "SHOW DATABASES;").splitlines()
         # MariaDB lists a stray directory, such as lost+found, with this prefix.

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 from rollback_portal.runner.config.tables import Table
 from rollback_portal.runner.protocol import READ_SCHEMA_COMMAND, DatabaseEngine
 
 MAX_DATABASES = 10
+SAFETY_COPY_LABEL, STAGING_LABEL = "safety_copy", "restoring"  # in the names of the databases that a restore leaves
+RESTORE_DATABASE_PATTERN = re.compile(rf"\w*_({SAFETY_COPY_LABEL}|{STAGING_LABEL})_\d{{8}}_\d{{6}}_[0-9a-f]{{4}}")
 REDISCOVERY_ADVICE = (
     f"To select the databases again, run “{READ_SCHEMA_COMMAND} --compose .” in the project's directory."
 )

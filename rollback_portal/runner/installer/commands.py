@@ -23,7 +23,7 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     parser.set_defaults(handler=_install, state_dir=Host().state_directory, verbose=False)
     add = parser.add_argument
     add("--compose", type=_parse_path, metavar="DIR", help="add the Docker Compose project in this directory")
-    add("--app-url", type=_parse_url, metavar="URL", help="the project's URL (default: its only published port)")
+    add("--app-url", type=_parse_url, metavar="URL", help="the project's URL (default: from its ports or labels)")
     add(
         "--docker-host",
         default="",
@@ -33,19 +33,7 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     add("--config", type=_parse_path, metavar="FILE", help="add the targets in this file")
     add("--writable", type=_parse_path, action="append", default=[], metavar="DIR", help="let jobs write here too")
     add("--allow-sudo", action=argparse.BooleanOptionalAction, help="let jobs use the sudoers rules that you add")
-    schema = parser.add_mutually_exclusive_group()
-    schema.add_argument(
-        "--read-schema",
-        nargs="*",
-        metavar="SERVICE:NAME",
-        help="let the portal read the structure of these databases, or of all in the project (default: ask once)",
-    )
-    schema.add_argument("--no-read-schema", action="store_true", help="refuse or withdraw access to the structure")
-    add(
-        "--read-logs",
-        action=argparse.BooleanOptionalAction,
-        help="let the portal show container logs, which can hold secrets and personal data (default: ask once)",
-    )
+    _add_consent_options(parser)
     add(
         "--after-switch",
         default="",
@@ -69,6 +57,36 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     add = parser.add_argument
     add("--discard-unreported", action="store_true", help="delete local rollbacks that the portal has not received")
     add("--dry-run", action="store_true", help="print the changes without making them")
+
+
+def _add_consent_options(parser: argparse.ArgumentParser) -> None:
+    schema = parser.add_mutually_exclusive_group()
+    schema.add_argument(
+        "--read-schema",
+        nargs="*",
+        metavar="SERVICE:NAME",
+        help="let the portal read the structure of these databases, or of all in the project (default: ask once)",
+    )
+    schema.add_argument("--no-read-schema", action="store_true", help="refuse or withdraw access to the structure")
+    parser.add_argument(
+        "--read-logs",
+        action=argparse.BooleanOptionalAction,
+        help="let the portal show container logs, which can hold secrets and personal data (default: ask once)",
+    )
+    points = parser.add_mutually_exclusive_group()
+    points.add_argument(
+        "--restore-points",
+        nargs="?",
+        const="",
+        metavar="SERVICE:NAME",
+        help="allow dumps and approved restores of this Postgres database, or of the only one (default: ask once)",
+    )
+    points.add_argument("--no-restore-points", action="store_true", help="refuse or withdraw that consent")
+    parser.add_argument(
+        "--allow-restart",
+        action=argparse.BooleanOptionalAction,
+        help="let the portal start or restart the project's existing containers (default: ask once)",
+    )
 
 
 def is_installed_service(options: argparse.Namespace) -> bool:
@@ -108,6 +126,13 @@ def _install(options: argparse.Namespace) -> ExitCode:
         schema_databases=options.read_schema,
         forbids_schema=options.no_read_schema,
         allows_logs=options.read_logs,
+        allows_restore_points=True
+        if options.restore_points is not None
+        else False
+        if options.no_restore_points
+        else None,
+        restore_point_database=options.restore_points or "",
+        allows_restart=options.allow_restart,
         after_switch=options.after_switch.strip(),
         after_switch_changes_data=options.after_switch_changes_data,
     )

@@ -20,11 +20,13 @@ from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.project import DEFAULT_FILES, OVERRIDE_FILES
 from rollback_portal.runner.compose.roles import DATA_STORE_PORTS
 from rollback_portal.runner.installer.host import SEARCH_PATH, Host, InstallError
+from rollback_portal.runner.installer.traefik import Route, list_routes
 
 MIN_COMPOSE_VERSION = (2, 24, 4)
 HTTP_TIMEOUT_SECONDS = 5
 MAX_REDIRECTS = 10
 WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 # compared, not bound
+APP_URL_ADVICE = "To monitor the application, run this command again with --app-url URL."
 DOCKER_HOST_ADVICE = (
     "If the project runs on rootless Docker or Podman, the runner needs “set.DOCKER_HOST”. To save it, run this "
     f"command again with --docker-host unix:///run/user/UID/docker.sock, or --docker-host {podman.SOCKET_ADDRESS}."
@@ -57,6 +59,7 @@ class DiscoveredProject:
     env_file: str = ""
     ports: Sequence[PublishedPort] = ()
     may_use_private_registry: bool = False
+    routes: Sequence[Route] = ()
 
 
 @dataclass(frozen=True)
@@ -120,25 +123,38 @@ def discover_project(host: Host, directory: Path, docker_host: str) -> Discovere
         env_file=env_files[0] if env_files else "",
         ports=sorted({port for container in containers for port in _list_ports(container)}),
         may_use_private_registry=any(map(_may_be_private_image, containers)),
+        routes=sorted({route for container in containers for route in list_routes(container["Config"]["Labels"])}),
     )
 
 
-def choose_url(ports: Sequence[PublishedPort]) -> UrlChoice:
+def choose_url(project: DiscoveredProject) -> UrlChoice:
+    """Select the only published port, or else the best of Traefik's routes, unless services have different hosts."""
+    choice = _choose_port(project.ports)
+    if choice.url or not project.routes:
+        return choice
+    best = project.routes[0]
+    best_by_service = {route.service: route for route in reversed(project.routes)}
+    if any(route.host != best.host for route in best_by_service.values()):
+        candidates = ", ".join(f"{route.url} ({service})" for service, route in sorted(best_by_service.items()))
+        return UrlChoice("", f"none, because Traefik routes to several services: {candidates}. {APP_URL_ADVICE}")
+    return UrlChoice(best.url, f"{best.url}, from a Traefik label of {best.service}. Use --app-url to change it.")
+
+
+def _choose_port(ports: Sequence[PublishedPort]) -> UrlChoice:
     """Select the only published port, if `/` leads to HTTP 200 on that port, so that checks reach a page."""
-    advice = "To monitor the application, run this command again with --app-url URL."
     if not ports:
-        return UrlChoice("", f"none, because no application container publishes a fixed port. {advice}")
+        return UrlChoice("", f"none, because no application container publishes a fixed port. {APP_URL_ADVICE}")
     if len(ports) > 1:
         candidates = ", ".join(f"{port.number} ({port.service})" for port in ports)
-        return UrlChoice("", f"none, because several ports are published: {candidates}. {advice}")
+        return UrlChoice("", f"none, because several ports are published: {candidates}. {APP_URL_ADVICE}")
     port = ports[0]
     try:
         status = _fetch_home_page_status(port)
     except (OSError, ValueError, http.client.HTTPException):
-        return UrlChoice("", f"none, because {port.url} ({port.service}) does not respond to HTTP. {advice}")
+        return UrlChoice("", f"none, because {port.url} ({port.service}) does not respond to HTTP. {APP_URL_ADVICE}")
     if status != HTTPStatus.OK:
         problem = f"{port.url} ({port.service}) responds with HTTP {status}. {_explain_status(status, port)}"
-        return UrlChoice("", f"none, because {problem} {advice}")
+        return UrlChoice("", f"none, because {problem} {APP_URL_ADVICE}")
     return UrlChoice(port.url, f"{port.url}, the only published port ({port.service}). Use --app-url to change it.")
 
 

@@ -11,10 +11,11 @@ import json
 import os
 import tempfile
 import textwrap
+from functools import cache
 from pathlib import Path
 
 from rollback_portal.distribution import VERSION
-from rollback_portal.runner.installer import systemd
+from rollback_portal.runner.installer import consent, systemd
 from rollback_portal.runner.installer.after_switch import configure_after_switch
 from rollback_portal.runner.installer.host import (
     SERVICE,
@@ -25,8 +26,8 @@ from rollback_portal.runner.installer.host import (
     read_regular_file,
     replace_file,
 )
-from rollback_portal.runner.installer.log_consent import record_log_consent
 from rollback_portal.runner.installer.planning import InstallPlan
+from rollback_portal.runner.installer.restore_point_consent import describe_deployment, record_restore_point_consent
 from rollback_portal.runner.installer.roles import confirm_roles
 from rollback_portal.runner.installer.schema_consent import record_consent
 from rollback_portal.runner.protocol import JobKind
@@ -42,6 +43,7 @@ class Installer:
         self._plan = plan
         self._manifest = plan.manifest
         self._merged_unit = systemd.merge_unit(host, plan.unit, plan.drop_in)
+        self._restore_point_labels: list[str] = []  # the tables that have just got this consent
 
     def print_plan(self) -> None:
         """Print what `install` would do. Existing lines are left out, because they may contain secrets."""
@@ -61,10 +63,15 @@ class Installer:
                 print("Would find the databases, and let the portal read their structure.")
             else:
                 print("Would ask whether the portal may read the structure of the databases, unless that is answered.")
-            if plan.request.allows_logs is None:
-                print("Would ask whether the portal may read the container logs, unless that is answered.")
-            else:
-                print(f"Would {'let' if plan.request.allows_logs else 'not let'} the portal read the container logs.")
+            for action, is_allowed in (
+                ("read the container logs", plan.request.allows_logs),
+                ("take and restore dumps of the database", plan.request.allows_restore_points),
+                ("start or restart containers", plan.request.allows_restart),
+            ):
+                if is_allowed is None:
+                    print(f"Would ask whether the portal may {action}, unless that is answered.")
+                else:
+                    print(f"Would {'let' if is_allowed else 'not let'} the portal {action}.")
         print(f"Would test the access of {USER} in the service's sandbox.")
         if plan.needs_enrolment:
             print(f"Would enrol with {plan.request.portal_url}.")
@@ -97,6 +104,8 @@ class Installer:
                     self._enrol(executable)
                 self._write_files(group_id)
                 self._copy_registry_logins()
+        for label in self._restore_point_labels:
+            print(describe_deployment(host, self._plan.config, label), flush=True)
         status = systemd.start_service(host)
         print(f"{SERVICE} is active, and starts at boot. {status}")
 
@@ -112,8 +121,11 @@ class Installer:
         if config.parse_tables(JobKind.COMPOSE):
             confirm_roles(config, run_check("--propose-roles"))
         configure_after_switch(config, self._plan.request, lambda label: run_check("--suggest-after-switch", label))
-        record_consent(config, self._plan.request, lambda label: run_check("--find-databases", label))
-        record_log_consent(config, self._plan.request)
+        request, run_discovery = self._plan.request, cache(lambda label: run_check("--find-databases", label))
+        record_consent(config, request, run_discovery)
+        consent.record_answer(config, request, consent.LOGS, request.allows_logs)
+        self._restore_point_labels = record_restore_point_consent(config, request, run_discovery)
+        consent.record_answer(config, request, consent.RESTART, request.allows_restart)
         replace_file(path, config.text.encode(), CONFIG_MODE, group_id)
 
     def _create_user(self) -> int:

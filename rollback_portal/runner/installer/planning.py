@@ -36,6 +36,9 @@ class InstallRequest:
     schema_databases: Sequence[str] | None = None  # from --read-schema, where an empty list means all
     forbids_schema: bool = False
     allows_logs: bool | None = None  # None keeps the stored answer, or asks
+    allows_restore_points: bool | None = None
+    restore_point_database: str = ""  # SERVICE:NAME, or "" for the project's only Postgres database
+    allows_restart: bool | None = None
     after_switch: str = ""  # a shell command, "suggested" or "none"
     after_switch_changes_data: bool | None = None
 
@@ -184,7 +187,7 @@ def _add_project(host: Host, config: ConfigFile, directory: Path, app_url: str, 
 
     compose_command = discovery.find_compose_command(host)
     project = discovery.discover_project(host, directory, docker_host)
-    choice = discovery.UrlChoice(url=app_url, explanation=app_url) if app_url else discovery.choose_url(project.ports)
+    choice = discovery.UrlChoice(url=app_url, explanation=app_url) if app_url else discovery.choose_url(project)
     name = project.name or directory.name
     table = {
         "directory": str(project.directory),

@@ -41,12 +41,12 @@ def record_consent(config: ConfigFile, request: InstallRequest, run_discovery: C
         if request.forbids_schema:
             databases = []
         elif request.schema_databases is not None:
-            databases = _select(_discover(label, run_discovery), request.schema_databases)
+            databases = _select(find_databases(label, run_discovery), request.schema_databases)
         elif "databases" in tables[label]:
             continue
         elif terminal := open_terminal():
             with terminal:
-                databases = _ask(_discover(label, run_discovery), terminal)
+                databases = _ask(find_databases(label, run_discovery), terminal)
         if databases is not None:
             config.set_value(label, ["databases"], [asdict(database) for database in databases])
         option = f" --compose {shlex.quote(str(tables[label].get('directory')))}" if len(tables) > 1 else ""
@@ -59,7 +59,7 @@ def record_consent(config: ConfigFile, request: InstallRequest, run_discovery: C
             print(f"Schema warnings are off for [{label}]. To turn them on, run: {READ_SCHEMA_COMMAND}{option}")
 
 
-def _discover(label: str, run_discovery: Callable[[str], str]) -> Discovery:
+def find_databases(label: str, run_discovery: Callable[[str], str]) -> Discovery:
     """Find the project's databases, and print them with any problems."""
     report = run_discovery(label)
     try:

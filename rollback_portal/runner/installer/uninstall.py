@@ -7,8 +7,11 @@ import shutil
 from pathlib import Path
 
 from rollback_portal.runner.installer import systemd
-from rollback_portal.runner.installer.host import SERVICE, USER, Host, InstallError, Manifest
+from rollback_portal.runner.installer.host import SERVICE, USER, Host, InstallError, Manifest, read_regular_file
 from rollback_portal.runner.local.journal import JOURNAL_DIRECTORY, PENDING_SUFFIX
+from rollback_portal.runner.restore_points.records import PointIndex
+from rollback_portal.runner.restore_points.store import DUMP_DIRECTORY, INDEX_FILE
+from rollback_portal.text import format_count
 
 
 def uninstall(host: Host, *, is_dry_run: bool, discard_unreported: bool) -> None:
@@ -27,7 +30,7 @@ def uninstall(host: Host, *, is_dry_run: bool, discard_unreported: bool) -> None
 
     if is_dry_run:
         _check_unreported_rollbacks(host, manifest, discard_unreported)
-        print(f"Would stop {SERVICE}.")
+        print(*_describe_restore_points(host, manifest), f"Would stop {SERVICE}.", sep="\n")
         for removal in removals:
             print(f"Would remove {removal}.")
         print("Dry run: nothing was changed.")
@@ -35,6 +38,8 @@ def uninstall(host: Host, *, is_dry_run: bool, discard_unreported: bool) -> None
 
     with systemd.stop_service(host):  # starts the runner again if the check fails
         _check_unreported_rollbacks(host, manifest, discard_unreported)
+        for note in _describe_restore_points(host, manifest):
+            print(note)
     if host.unit.exists():
         host.run_checked("systemctl", "disable", "--now", SERVICE)
         host.run("systemctl", "reset-failed", SERVICE)  # fails if the unit is no longer loaded
@@ -67,6 +72,32 @@ def _check_unreported_rollbacks(host: Host, manifest: Manifest, discard_unreport
         )
     if count:
         print(f"Warning: Uninstalling discards unreported local rollbacks ({count}).")
+
+
+def _describe_restore_points(host: Host, manifest: Manifest) -> list[str]:
+    """Say what becomes of dumps and safety copies. Raises InstallError while a restore may have a database closed."""
+    notes = []
+    for path in sorted(host.state_directory.glob(f"targets/compose/*/{INDEX_FILE}")):
+        try:
+            index = PointIndex.parse(read_regular_file(path))
+        except (ValueError, KeyError, TypeError):
+            notes.append(f"Warning: {path} is damaged. Any database with “_safety_copy_” in its name stays.")
+            continue
+        if index.unsettled_restore:
+            raise InstallError(
+                f"A restore of {index.unsettled_restore.point.database.id} is running or was interrupted. Nothing was "
+                f"removed. Start the database, and run “sudo python3 {host.executable} releases” to recover it."
+            )
+        if count := sum(not point.safety_copy_name for point in index.points):
+            outcome = "deletes" if manifest.created_state_directory else "keeps"
+            notes.append(f"Uninstalling {outcome} {format_count(count, 'dump')} in {path.with_name(DUMP_DIRECTORY)}.")
+        notes += [
+            f"The safety copy {point.safety_copy_name} stays in {point.database.service}. DROP DATABASE deletes it."
+            for point in index.points
+            if point.safety_copy_name
+        ]
+        notes.append(f"Remove “restore-point” from the deploy script of {path.parent.name}, and its sudoers rule.")
+    return notes
 
 
 def _count_unreported_rollbacks(host: Host) -> int:

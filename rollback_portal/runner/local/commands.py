@@ -1,35 +1,53 @@
-"""The `releases` and `rollback` subcommands, which work without the portal."""
+"""The subcommands that work without the portal: releases, rollbacks, restore points and safety copies."""
 
 from __future__ import annotations
 
 import argparse
 import os
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 from rollback_portal.runner.agent.portal_client import PortalClient, PortalError
 from rollback_portal.runner.agent.service import ExitCode
 from rollback_portal.runner.compose.images import shorten_id
+from rollback_portal.runner.compose.project import Project
+from rollback_portal.runner.compose.target import ComposeTarget
 from rollback_portal.runner.config.loading import load_configuration
 from rollback_portal.runner.local.journal import LocalJournal
 from rollback_portal.runner.local.rollback import perform_rollback
 from rollback_portal.runner.local.session import become_service_user
 from rollback_portal.runner.local.target import ListedRelease, LocalPlan, LocalStatus, LocalTarget, list_local_targets
 from rollback_portal.runner.protocol import STANDARD_INSTALLATION, LocalOutcome
+from rollback_portal.runner.recovery_protocol import (
+    ENABLE_RESTORE_POINTS_COMMAND,
+    RESTORE_POINTS_KEY,
+    DatabasePoint,
+    RecoveryOperation,
+)
+from rollback_portal.runner.restore_points.capture import FIRST_DEPLOYMENT_KEY, OVERRIDE_VARIABLE, format_size
+from rollback_portal.runner.restore_points.jobs import DEFAULT_TIMEOUT_SECONDS, delete_safety_copy, find_safety_copy
+from rollback_portal.runner.restore_points.records import format_time
+from rollback_portal.runner.system.locks import lock_target
 from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.system.state import StateError, load_identity
 from rollback_portal.runner.targets.access import get_user_name
 from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
 
 HEADINGS = ("RELEASE", "DATE", "COMMIT", "IMAGE", "REFERENCE", "STATUS", "VARIABLES THAT DIFFER")
-SHORT_COMMIT_LENGTH = 12
+POINT_HEADINGS = ("RESTORE POINT", "DATE", "RELEASE", "SIZE", "SCHEMA", "EXPIRES", "SAFETY COPY")
+SHORT_COMMIT_LENGTH, SHORT_DIGEST_LENGTH = 12, 7
 
 
 def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
-    """Add both subcommands."""
-    releases = _add_parser(subparsers, "releases", "List this server's releases, without the portal.")
+    """Add the subcommands."""
+    releases = _add_parser(
+        subparsers, "releases", "List this server's releases and restore points, without the portal."
+    )
     releases.set_defaults(handler=_list_releases)
     rollback = _add_parser(subparsers, "rollback", "Roll back without the portal, and report it to the audit log.")
     rollback.set_defaults(handler=_roll_back)
@@ -39,8 +57,15 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     )
     rollback.add_argument("--keep-definition", action="store_true", help="keep today's ports, command and health check")
     rollback.add_argument("--skip-hooks", action="store_true", help="start the services without their pre_start hooks")
+    rollback.add_argument("--point", metavar="ID", help="also restore the database to this point or safety copy")
     rollback.add_argument("--reason", default="", metavar="TEXT", help="recorded in the audit log")
     rollback.add_argument("--yes", "-y", action="store_true", help="skip the confirmation prompt")
+    capture = _add_parser(subparsers, "restore-point", "Dump the database before a deployment, without the portal.")
+    capture.set_defaults(handler=_take_point)
+    deletion = _add_parser(subparsers, "delete-safety-copy", "Permanently delete a database that a restore displaced.")
+    deletion.set_defaults(handler=_delete_safety_copy)
+    deletion.add_argument("copy", metavar="ID", help="the safety copy's ID or name, from “releases”")
+    deletion.add_argument("--yes", "-y", action="store_true", help="skip the confirmation prompt")
 
 
 def _add_parser(
@@ -67,6 +92,47 @@ def _load_targets(options: argparse.Namespace) -> list[LocalTarget]:
     return matches
 
 
+def _select_target(targets: list[LocalTarget]) -> LocalTarget:
+    if len(targets) > 1:
+        raise ConfigurationError(f"Select a target with --target: {', '.join(map(str, targets))}.")
+    return targets[0]
+
+
+def _take_point(options: argparse.Namespace) -> ExitCode:
+    targets = [target for target in _load_targets(options) if target.definition.describe().get(RESTORE_POINTS_KEY)]
+    if not targets:
+        raise ConfigurationError(f"Restore points are off. To turn them on, run: {ENABLE_RESTORE_POINTS_COMMAND}")
+    target = _select_target(targets)
+    try:
+        with lock_target(target.create_directory()):
+            result = target.take_point()
+    except JobRejectedError as error:
+        print(f"Error: No restore point was taken. {error}", file=sys.stderr)
+        print(f"To deploy without one, run the deploy script with {OVERRIDE_VARIABLE}=1.", file=sys.stderr)
+        return ExitCode.FAILED
+    print(result.message)
+    return ExitCode.OK if result.exit_code == 0 or result.data.get(FIRST_DEPLOYMENT_KEY) else ExitCode.FAILED
+
+
+def _delete_safety_copy(options: argparse.Namespace) -> ExitCode:
+    target = _select_target(_load_targets(options))
+    if not isinstance(definition := target.definition, ComposeTarget):
+        raise ConfigurationError(f"[{target}] is not a Compose project, so it has no safety copies.")
+    create_context = partial(target.create_context, JobOutput(), lambda: "", DEFAULT_TIMEOUT_SECONDS)
+    try:
+        copy = find_safety_copy(Project(definition.settings, create_context()), options.copy)
+        print(f"{copy.safety_copy_name} has the only copy of the writes that its restore removed, and allows Undo.")
+        if not options.yes:
+            _require_confirmation("Delete it permanently?", "deletion")
+        with lock_target(target.create_directory()):
+            delete_safety_copy(Project(definition.settings, create_context()), copy.id)
+    except JobRejectedError as error:
+        print(f"Error: {error}", file=sys.stderr)
+        return ExitCode.FAILED
+    print(f"Deleted {copy.safety_copy_name}.")
+    return ExitCode.OK
+
+
 def _list_releases(options: argparse.Namespace) -> ExitCode:
     exit_code = ExitCode.OK
     for target in _load_targets(options):
@@ -81,28 +147,30 @@ def _list_releases(options: argparse.Namespace) -> ExitCode:
 def _roll_back(options: argparse.Namespace) -> ExitCode:
     #: SUDO_USER [cli]: Set by sudo. A runner's local rollback records it as the user.
     user = os.environ.get("SUDO_USER") or get_user_name()
-    targets = _load_targets(options)
-    if len(targets) > 1:
-        raise ConfigurationError(f"Select a target with --target: {', '.join(map(str, targets))}.")
-    target = targets[0]
+    target = _select_target(_load_targets(options))
     try:
         status = target.fetch_status()
         print(_format_status(target, status), flush=True)
         release = status.resolve(options.release)
-        if release == status.current and not status.problem:
+        if release == status.current and not status.problem and options.point is None:
             print(f"{release.name} is already running. Nothing was changed.")
             return ExitCode.OK
         current_name = status.current.name if status.current else "an unknown release"
         print(f"Switch [{target}] from {current_name} to {release.name}:", flush=True)
+        point = status.find_point(options.point)
         plan = target.plan_switch(
             release,
             restore_configuration=options.restore_configuration,
             keep_definition=options.keep_definition,
             skip_hooks=options.skip_hooks,
+            point_id=point.id if point else options.point,
         )
+        if options.point is not None:
+            plan = _add_restore(plan, status, point)
         _print_plan(plan, user)
         if not options.yes:
-            _require_confirmation(release)
+            restore = " and restore the database" if point else ""
+            _require_confirmation(f"Switch to {release.name}{restore}?", "rollback")
         entry = perform_rollback(target, status, plan, _TerminalOutput(), user=user, reason=options.reason)
     except JobRejectedError as error:
         print(f"Error: {error} Nothing was changed.", file=sys.stderr)
@@ -114,6 +182,24 @@ def _roll_back(options: argparse.Namespace) -> ExitCode:
     return ExitCode.OK if entry.outcome is LocalOutcome.SUCCEEDED else ExitCode.FAILED
 
 
+def _add_restore(plan: LocalPlan, status: LocalStatus, point: DatabasePoint | None) -> LocalPlan:
+    """Bind the plan to what the user sees. An unfinished restore continues even if its point is no longer listed."""
+    changes = list(plan.changes)
+    if point:
+        changes += [
+            f"Warning: The database is restored to {format_time(point.taken_at)}. Later writes are removed, and kept "
+            "in a safety copy.",
+            "Warning: Uploads, queues, caches and sent messages are not restored. Deleted accounts and revoked tokens "
+            "return.",
+        ]
+        if point.release != plan.release.reference:
+            name = status.get_release_name(point.release) or "an unknown release"
+            changes.append(f"Warning: This point has the data of {name}, not of {plan.release.name}.")
+    live_release = status.current.reference if status.current else ""
+    arguments = {**plan.arguments, "checksum": point.checksum if point else "", "live_release": live_release}
+    return replace(plan, changes=changes, arguments=arguments, operation=RecoveryOperation.RESTORE)
+
+
 def _print_plan(plan: LocalPlan, user: str) -> None:
     for change in plan.changes:
         print(f"  - {change}")
@@ -121,13 +207,13 @@ def _print_plan(plan: LocalPlan, user: str) -> None:
     print(f"The portal's audit log will record this change as made by {user}.", flush=True)
 
 
-def _require_confirmation(release: ListedRelease) -> None:
+def _require_confirmation(question: str, action: str) -> None:
     if not sys.stdin.isatty():
         raise ConfigurationError("Without a terminal, confirm with --yes. Nothing was changed.")
-    print(f"Switch to {release.name}? [y/N] ", end="", flush=True)
+    print(f"{question} [y/N] ", end="", flush=True)
     answer = sys.stdin.readline().strip().lower()
     if answer not in ("y", "yes"):
-        raise JobRejectedError("The rollback was not confirmed.")
+        raise JobRejectedError(f"The {action} was not confirmed.")
 
 
 def _report_to_portal(state_directory: Path) -> None:
@@ -156,7 +242,9 @@ def _format_status(target: LocalTarget, status: LocalStatus) -> str:
     lines = [f"[{target}] {status.detail}"]
     lines += [f"Warning: {warning}" for warning in (status.problem, *status.warnings) if warning]
     rows = [_list_cells(release, status) for release in status.releases]
-    lines += _format_table(rows) if rows else ["No releases are known."]
+    lines += _format_table(HEADINGS, rows) if rows else ["No releases are known."]
+    if status.points:
+        lines += ["", *_format_table(POINT_HEADINGS, [_list_point_cells(point, status) for point in status.points])]
     return "\n".join(lines) + "\n"
 
 
@@ -179,6 +267,18 @@ def _list_cells(release: ListedRelease, status: LocalStatus) -> list[str]:
     ]
 
 
+def _list_point_cells(point: DatabasePoint, status: LocalStatus) -> list[str]:
+    return [
+        point.id,
+        format_time(point.taken_at),
+        status.get_release_name(point.release),
+        format_size(point.size_bytes),
+        point.schema_digest[:SHORT_DIGEST_LENGTH],
+        point.expires_at and format_time(point.expires_at),
+        point.safety_copy_name,
+    ]
+
+
 def _describe_release(release: ListedRelease, status: LocalStatus) -> str:
     if release == status.current:
         return "current, with a problem" if status.problem else "current"
@@ -191,10 +291,10 @@ def _describe_release(release: ListedRelease, status: LocalStatus) -> str:
     return "ran before" if release.served else ""
 
 
-def _format_table(rows: list[list[str]]) -> list[str]:
+def _format_table(headings: Sequence[str], rows: list[list[str]]) -> list[str]:
     """Align the rows under their headings, without the empty columns."""
     columns = []
-    for heading, *cells in zip(HEADINGS, *rows, strict=True):
+    for heading, *cells in zip(headings, *rows, strict=True):
         if any(cells):
             column = [heading, *cells]
             width = max(map(len, column))

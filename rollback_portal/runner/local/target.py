@@ -21,10 +21,17 @@ from rollback_portal.runner.protocol import (
     JobKind,
     JobResult,
 )
+from rollback_portal.runner.recovery_protocol import (
+    RESTORE_POINTS_KEY,
+    DatabasePoint,
+    RecoveryOperation,
+    RestoreProgress,
+)
+from rollback_portal.runner.restore_points.records import format_restore_command
 from rollback_portal.runner.system.masking import Masker
 from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.system.state import create_target_directory
-from rollback_portal.runner.targets.base import JobRejectedError
+from rollback_portal.runner.targets.base import JobRejectedError, Target
 from rollback_portal.runner.targets.job_context import RunningJob
 from rollback_portal.stored_json import parse_stored
 
@@ -75,6 +82,14 @@ class LocalStatus:
     detail: str
     problem: str
     warnings: Sequence[str]
+    points: Sequence[DatabasePoint] = ()
+
+    def find_point(self, name: str) -> DatabasePoint | None:
+        """Return the restore point or safety copy with this ID or name."""
+        return next((point for point in self.points if name and name in (point.id, point.safety_copy_name)), None)
+
+    def get_release_name(self, reference: str) -> str:
+        return next((release.name for release in self.releases if release.reference == reference), reference)
 
     def resolve(self, text: str) -> ListedRelease:
         """Return the one release that a user means. Raises JobRejectedError."""
@@ -112,6 +127,7 @@ class LocalPlan:
     release: ListedRelease
     changes: Sequence[str]
     arguments: Mapping[str, object]
+    operation: str = "rollback"
 
 
 @dataclass(frozen=True)
@@ -125,6 +141,10 @@ class LocalTarget:
 
     def __str__(self) -> str:
         return f"{self.kind}.{self.name}"
+
+    @property
+    def definition(self) -> Target:
+        return self.configuration.targets[self.kind, self.name]
 
     def create_directory(self) -> Path:
         """Return the target's own state directory, creating it if necessary."""
@@ -143,7 +163,16 @@ class LocalTarget:
         problem = data["problem"]
         if not problem and reference and data.get("unfinished_release") == reference:
             problem = "The after_switch command has not succeeded for this release."
-        return LocalStatus(releases, current, data["detail"], problem, warnings)
+        report = data.get(RESTORE_POINTS_KEY) or {}
+        if (values := report.get("last_restore")) and values["safety_copy"] and not values["is_finished"]:
+            restore = parse_stored(RestoreProgress, values)
+            if reference in ("", restore.release):
+                command = format_restore_command(restore.release, restore.point)
+                warnings.append(
+                    f"The database was restored, but its release was not verified. To finish, run “{command}”."
+                )
+        points = [parse_stored(DatabasePoint, values) for values in report.get("points", ())]
+        return LocalStatus(releases, current, data["detail"], problem, warnings, points)
 
     def plan_switch(
         self,
@@ -152,6 +181,7 @@ class LocalTarget:
         restore_configuration: bool = False,
         keep_definition: bool = False,
         skip_hooks: bool = False,
+        point_id: str | None = None,
     ) -> LocalPlan:
         """Check that the target can switch to the release, and describe what that would change."""
         arguments: dict[str, object] = {"release": release.reference}
@@ -161,7 +191,9 @@ class LocalTarget:
             arguments["keep_definition"] = True
         if skip_hooks:
             arguments["skip_hooks"] = True
-        command = AfterSwitchSummary.parse(self.configuration.targets[self.kind, self.name].describe())
+        if point_id is not None:
+            arguments["point"] = point_id
+        command = AfterSwitchSummary.parse(self.definition.describe())
         if command:
             arguments["after_switch"] = command.fingerprint
         data = self._read(Job(self.kind, self.name, "preflight", arguments), PREFLIGHT_TIMEOUT_SECONDS)
@@ -180,12 +212,22 @@ class LocalTarget:
 
     def switch(self, plan: LocalPlan, output: JobOutput, get_stop_reason: Callable[[], str]) -> JobResult:
         """Switch to the release. The caller holds the target's lock."""
-        result = self._run(Job(self.kind, self.name, "rollback", plan.arguments), output, get_stop_reason)
+        result = self._run(Job(self.kind, self.name, plan.operation, plan.arguments), output, get_stop_reason)
         if text := result.data.get(AFTER_SWITCH_OUTPUT_KEY):
             output.append(f"Output of the after_switch command:\n{text}\n")
         if reason := result.data.get(AFTER_SWITCH_WITHHELD_KEY):
             output.append(f"The output of the after_switch command is withheld. {reason}\n")
         return result
+
+    def take_point(self) -> JobResult:
+        """Take a restore point. The caller holds the target's lock."""
+        return self._run(Job(self.kind, self.name, RecoveryOperation.TAKE_POINT), JobOutput(), lambda: "")
+
+    def create_context(
+        self, output: JobOutput, get_stop_reason: Callable[[], str], timeout_seconds: float
+    ) -> RunningJob:
+        masker = Masker(self.configuration.list_secrets())
+        return RunningJob(self.create_directory(), masker, output, get_stop_reason, time.monotonic(), timeout_seconds)
 
     def _read(self, job: Job, timeout_seconds: float | None = None) -> Mapping[str, Any]:
         result = self._run(job, JobOutput(), lambda: "", timeout_seconds)
@@ -196,21 +238,13 @@ class LocalTarget:
     def _run(
         self, job: Job, output: JobOutput, get_stop_reason: Callable[[], str], timeout_seconds: float | None = None
     ) -> JobResult:
-        masker = Masker(self.configuration.list_secrets())
         with closing(self.configuration.prepare(job)) as prepared:
-            context = RunningJob(
-                state_directory=self.create_directory(),
-                masker=masker,
-                output=output,
-                get_stop_reason=get_stop_reason,
-                started_at=time.monotonic(),
-                timeout_seconds=timeout_seconds or prepared.timeout_seconds,
-            )
+            context = self.create_context(output, get_stop_reason, timeout_seconds or prepared.timeout_seconds)
             try:
                 result = prepared.execute(context)
             except JobRejectedError as error:
-                raise JobRejectedError(masker.sanitise(str(error))) from None
-        return finalise_result(result, self.kind, masker)
+                raise JobRejectedError(context.masker.sanitise(str(error))) from None
+        return finalise_result(result, self.kind, context.masker)
 
 
 def list_local_targets(configuration: Configuration, state_directory: Path) -> list[LocalTarget]:

@@ -33,15 +33,26 @@ def is_locked(path: Path) -> bool:
 
 
 @contextmanager
-def lock_target(target_directory: Path) -> Iterator[None]:
-    """Hold the exclusive right to change a target. Raises JobRejectedError if another process has it."""
-    with _open_lock_file(target_directory / "change.lock") as file:
+def try_lock(path: Path) -> Iterator[bool]:
+    """Hold an exclusive lock if it is free, and yield whether it was."""
+    with _open_lock_file(path) as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            is_acquired = True
         except BlockingIOError:
+            is_acquired = False
+        yield is_acquired
+
+
+@contextmanager
+def lock_target(target_directory: Path) -> Iterator[None]:
+    """Hold the exclusive right to change a target. Raises JobRejectedError if another process has it."""
+    with try_lock(target_directory / "change.lock") as is_acquired:
+        if not is_acquired:
             raise JobRejectedError(
-                f"Another rollback of “{target_directory.name}” is running on the server. Wait for it to end."
-            ) from None
+                f"Another rollback of “{target_directory.name}” is running on the server, or a restore point is being "
+                "taken. Wait for it to end."
+            )
         yield
 
 

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import BinaryIO, NamedTuple, Protocol
 
 from rollback_portal.runner.system import guard
 from rollback_portal.runner.system.masking import Masker
@@ -91,10 +91,14 @@ def stream(
     get_stop_reason: Callable[[], str],
     on_stdout: OutputHandler,
     on_stderr: OutputHandler | None = None,
+    *,
+    stdin: BinaryIO | None = None,
+    stdout: BinaryIO | None = None,
 ) -> ProcessResult:
     """Run a command and pass its raw output to the handlers; the result holds none of it.
 
-    Without `on_stderr`, both streams go to `on_stdout`. Raises OSError if the command cannot be started.
+    Without `on_stderr`, both streams go to `on_stdout`. The command reads `stdin` and writes `stdout` directly, if they
+    are given. Raises OSError if the command cannot be started.
     """
     started_at = time.monotonic()
     # The command runs under a guard process, which kills the whole group once our end of this socket pair closes.
@@ -106,8 +110,8 @@ def stream(
                 [sys.executable, "-ISc", _GUARD_CODE, *guard_arguments],  # isolated mode, without site packages
                 cwd=directory,
                 env=dict(environment),
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
+                stdin=stdin or subprocess.DEVNULL,
+                stdout=stdout or subprocess.PIPE,
                 stderr=subprocess.PIPE if on_stderr else subprocess.STDOUT,
                 start_new_session=True,
                 pass_fds=(child_socket.fileno(),),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import BinaryIO, Protocol
 
 from rollback_portal.runner.protocol import Job, JobResult
 
@@ -26,12 +26,20 @@ class JobContext(Protocol):
         """A directory that is private to the job's target, and kept across restarts."""
 
     def run(
-        self, argv: Sequence[str], directory: str, environment: Mapping[str, str], *, capture: bool = False
+        self,
+        argv: Sequence[str],
+        directory: str,
+        environment: Mapping[str, str],
+        *,
+        capture: bool = False,
+        stdin: BinaryIO | None = None,
+        stdout: BinaryIO | None = None,
     ) -> JobResult:
         """Run a process without a shell, within the job's remaining time, and stream its masked output to the portal.
 
         With `capture`, nothing is streamed. Standard output is returned unmasked in `data["stdout"]`, for the target to
         parse; `output` then holds only standard error. The status is `REJECTED` if the process could not be started.
+        The process reads `stdin` and writes `stdout` directly, so their size is not limited.
         """
 
     def run_privately(
@@ -41,6 +49,9 @@ class JobContext(Protocol):
 
     def capture_combined(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
         """Run a process like `run` with `capture`, but return standard error in `data["stdout"]` too, unmasked."""
+
+    def with_time_limit(self, timeout_seconds: float, *, is_stoppable: bool) -> JobContext:
+        """Return this context with a time limit that starts now, as for cleaning up after the job's own has passed."""
 
     def log(self, line: str) -> None:
         """Add a line to the job's output."""

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import BinaryIO
 
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.system import processes
@@ -35,6 +36,8 @@ class RunningJob:
         *,
         capture: bool = False,
         merge_stderr: bool = False,
+        stdin: BinaryIO | None = None,
+        stdout: BinaryIO | None = None,
     ) -> JobResult:
         """Run a process and stream its output to the job's log, with secrets masked.
 
@@ -42,7 +45,7 @@ class RunningJob:
         """
         secret_filter = self.masker.create_filter()
         process_log = OutputExcerpt()  # `self.output` is the log of the whole job
-        stdout = bytearray()
+        captured = bytearray()
 
         def write_to_logs(text: str) -> None:
             process_log.append(text)
@@ -53,21 +56,21 @@ class RunningJob:
             write_to_logs(secret_filter.feed(chunk))
 
         def get_stop_reason() -> str:
-            return CAPTURE_LIMIT_REASON if len(stdout) > MAX_CAPTURED_BYTES else self.get_stop_reason()
+            return CAPTURE_LIMIT_REASON if len(captured) > MAX_CAPTURED_BYTES else self.get_stop_reason()
 
-        on_stdout: processes.OutputHandler = stdout.extend if capture else mask_and_log
+        on_stdout: processes.OutputHandler = captured.extend if capture else mask_and_log
         on_stderr = mask_and_log if capture and not merge_stderr else None  # None merges it into stdout
-        result = self._run_process(argv, directory, environment, get_stop_reason, on_stdout, on_stderr)
+        result = self._run_process(argv, directory, environment, get_stop_reason, on_stdout, on_stderr, stdin, stdout)
 
         buffered_text = secret_filter.finish(was_cut_off=result.exit_code is None)
         write_to_logs(buffered_text)
         if not capture and not process_log.is_at_line_start:
             self.output.append("\n")  # so that the next process's output starts on its own line
 
-        if len(stdout) > MAX_CAPTURED_BYTES:  # check again, as the process may have exited before it was stopped
+        if len(captured) > MAX_CAPTURED_BYTES:  # check again, as the process may have exited before it was stopped
             result = _build_stopped_result(CAPTURE_LIMIT_REASON)
-            stdout.clear()
-        data = {"stdout": stdout.decode(errors="replace")} if capture else {}
+            captured.clear()
+        data = {"stdout": captured.decode(errors="replace")} if capture else {}
         return replace(result, output=process_log.as_text(), data=data)
 
     def run_privately(
@@ -81,6 +84,13 @@ class RunningJob:
     def capture_combined(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
         """Run a process, and return both of its streams unmasked in `data["stdout"]`."""
         return self.run(argv, directory, environment, capture=True, merge_stderr=True)
+
+    def with_time_limit(self, timeout_seconds: float, *, is_stoppable: bool) -> RunningJob:
+        """Return this context with a time limit that starts now."""
+        get_stop_reason = self.get_stop_reason if is_stoppable else lambda: ""
+        return replace(
+            self, started_at=time.monotonic(), timeout_seconds=timeout_seconds, get_stop_reason=get_stop_reason
+        )
 
     def log(self, line: str) -> None:
         """Add a line to the job's output."""
@@ -98,6 +108,8 @@ class RunningJob:
         get_stop_reason: Callable[[], str],
         on_stdout: processes.OutputHandler,
         on_stderr: processes.OutputHandler | None,
+        stdin: BinaryIO | None,
+        stdout: BinaryIO | None,
     ) -> JobResult:
         """Run a process within the job's remaining time, and translate how it ended into a job result."""
         timeout_result = JobResult(JobStatus.TIMED_OUT, f"The job timed out after {round(self.timeout_seconds, 1):g}s.")
@@ -108,7 +120,15 @@ class RunningJob:
             return timeout_result
         try:
             result = processes.stream(
-                argv, directory, environment, remaining_seconds, get_stop_reason, on_stdout, on_stderr
+                argv,
+                directory,
+                environment,
+                remaining_seconds,
+                get_stop_reason,
+                on_stdout,
+                on_stderr,
+                stdin=stdin,
+                stdout=stdout,
             )
         except OSError as error:
             failed_to_start = error.filename in (argv[0], directory)

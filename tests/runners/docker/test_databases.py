@@ -1,12 +1,10 @@
 """Finding and reading a project's databases on a real engine. The containers run this machine's database servers."""
 
-import base64
 import os
 import shutil
 import sqlite3
-import zlib
 from contextlib import closing
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,18 +12,12 @@ import pytest
 from rollback_portal.distribution import ROOT
 from rollback_portal.instance.binaries import ensure_database_binaries
 from rollback_portal.instance.privileges import DatabaseUser
-from rollback_portal.runner.compose.project import Project
-from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.databases import reading
 from rollback_portal.runner.databases.clients import LoginFailedError, MissingClientError
-from rollback_portal.runner.databases.discovery import discover_databases
-from rollback_portal.runner.protocol import Job, JobKind
-from rollback_portal.runner.system.masking import Masker
-from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.targets.base import JobRejectedError
-from rollback_portal.runner.targets.job_context import RunningJob
 from rollback_portal.sdk.shared.catalogue import reader
 from tests.compose.engine_specs import PODMAN, SYSTEM_DOCKER
+from tests.runners.docker.database_runner import Runner
 from tests.runners.docker.host import build_service
 
 PASSWORD = 'dummy $HOME "pass*word'
@@ -57,27 +49,6 @@ MARIADB = {
         mariadb --user=nobody < /setup/schema.sql
     """,
 }
-
-
-class Runner:
-    """Finds a project's databases and reads them, as after a yes in the installer."""
-
-    def __init__(self, project, **roles):
-        self.table = {"directory": str(project.directory), "set": project.variables, "roles": roles}
-        self.table["project"] = project.directory.name
-        self.context = RunningJob(project.directory.parent, Masker([]), JobOutput(), str, 0, float("inf"))
-
-    def discover(self):
-        return discover_databases(Project(parse_target("shop", self.table).settings, self.context))
-
-    def read(self, database):
-        target = parse_target("shop", {**self.table, "databases": [asdict(database)]})
-        job = Job(JobKind.COMPOSE, "shop", "catalogue", {"database": database.id})
-        return target.prepare(job).execute(self.context)
-
-    def list_migrations(self, database):
-        records = zlib.decompress(base64.b64decode(self.read(database).data["records"])).decode().splitlines()
-        return [entry for history in reader.parse_records(records).histories for entry in history.entries]
 
 
 def start_server(project, server):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from rollback_portal.runner.installer import log_consent
+from rollback_portal.runner.installer import consent
 from rollback_portal.runner.installer.config_file import ConfigFile
 from rollback_portal.runner.installer.host import InstallError
 from rollback_portal.runner.installer.planning import InstallRequest
@@ -19,9 +19,10 @@ ALLOWED = TABLE + "read_logs = true\n"
 @pytest.fixture
 def install(monkeypatch):
     def install(answers=None, *, text=TABLE, **options):
-        monkeypatch.setattr(log_consent, "open_terminal", lambda: None if answers is None else io.StringIO(answers))
+        monkeypatch.setattr(consent, "open_terminal", lambda: None if answers is None else io.StringIO(answers))
         config = ConfigFile(Path("runner.toml"), text)
-        log_consent.record_log_consent(config, InstallRequest(b"", **options))
+        request = InstallRequest(b"", **options)
+        consent.record_answer(config, request, consent.LOGS, request.allows_logs)
         return config.parse_tables()["compose.shop"].get("read_logs")
 
     return install

@@ -10,7 +10,8 @@ import pytest
 
 from rollback_portal.runner.compose import logs
 from rollback_portal.runner.compose.project import Role
-from rollback_portal.runner.compose.target import HISTORY_LOCK, SWITCH_LOCK, parse_target
+from rollback_portal.runner.compose.recording import HISTORY_LOCK, SWITCH_LOCK
+from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import MAX_LOG_LINE_LENGTH, MAX_LOG_LINES
 from rollback_portal.runner.system.locks import hold_lock, lock_target
 from rollback_portal.runner.system.masking import MASK
