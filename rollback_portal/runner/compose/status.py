@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from typing import Any
 
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.history import History, Release
@@ -24,9 +25,7 @@ from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.text import join_names
 
 
-def read_status(
-    project: CachedProject, keep_releases: int, *, may_record: bool
-) -> tuple[ProjectState, dict[str, object]]:
+def read_status(project: CachedProject, keep_releases: int, *, may_record: bool) -> tuple[ProjectState, dict[str, Any]]:
     """Update the history. Return the state, and a report of the running release, the known releases and any hold.
 
     A hold is the block that a rollback writes to the Compose override file to pin images.

@@ -155,9 +155,12 @@ class ComposeTarget:
         if recovery_error and not data["is_switching"]:
             data["problem"] = context.mask(recovery_error)
         store = PointStore(context.state_directory)
-        store.delete_expired()  # also once the consent is withdrawn
+        try:
+            store.delete_expired()  # also once the consent is withdrawn
+        except (JobRejectedError, OSError) as error:
+            data["warnings"].append(f"Expired restore points are not deleted. {error}")
         if self.restore_points:
-            data[RESTORE_POINTS_KEY] = asdict(store.read().build_report(self.restore_points.database))
+            data[RESTORE_POINTS_KEY] = asdict(store.read_if_intact().build_report(self.restore_points.database))
         if self.allows_restart:
             data[RESTARTABLE_SERVICES_KEY] = [asdict(entry) for entry in list_restartable_services(project, state)]
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)

@@ -82,6 +82,7 @@ def take_point(project: Project, database: Database, max_megabytes: int, keep_re
 
 def _dump(server: PostgresServer, file: BinaryIO) -> tuple[datetime, JobResult]:
     """Return when the dump began, and its catalogue. One that overlaps a migration can have either schema."""
+    server.fence()  # ends the pg_dump of a capture that was killed
     catalogue = server.read_catalogue(server.database.name)
     for _ in range(MAX_DUMP_ATTEMPTS):
         started_at, digest = datetime.now(UTC), compute_schema_digest(catalogue)

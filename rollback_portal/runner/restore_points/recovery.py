@@ -30,7 +30,7 @@ def try_recovery(project: Project, *, waits: bool) -> str:
 
     Only a caller that holds the target's lock waits, because it can then only wait for another recovery.
     """
-    if not (restore := PointStore(project.context.state_directory).read().unsettled_restore):
+    if not (restore := PointStore(project.context.state_directory).read_if_intact().unsettled_restore):
         return ""
     lock = project.context.state_directory / RESTORE_LOCK
     with hold_lock(lock) if waits else try_lock(lock) as is_acquired:
@@ -51,7 +51,7 @@ def require_recovery(project: Project, *, waits: bool) -> None:
 
 def require_own_database(rollback: Rollback) -> None:
     """Reject a plain switch to the release whose database an unfinished restore has displaced."""
-    restore = PointStore(rollback.project.context.state_directory).read().last_swap
+    restore = PointStore(rollback.project.context.state_directory).read_if_intact().last_swap
     if not restore or not restore.awaits_start(rollback.live_reference) or not rollback.project_state.problem:
         return
     if rollback.release.reference == restore.safety_copy.release != restore.release:

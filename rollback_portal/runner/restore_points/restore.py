@@ -10,6 +10,7 @@ import hashlib
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
+from pathlib import Path
 
 from rollback_portal.runner.compose.files import read_file
 from rollback_portal.runner.compose.images import ImageName
@@ -33,6 +34,7 @@ from rollback_portal.runner.restore_points.records import (
 from rollback_portal.runner.restore_points.server import DatabaseFacts, PostgresServer, build_database_name
 from rollback_portal.runner.restore_points.store import PointStore
 from rollback_portal.runner.system.locks import hold_lock
+from rollback_portal.runner.system.state import sync_directory
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError
 from rollback_portal.text import join_names
 
@@ -79,7 +81,9 @@ class Restore:
                 notes.append(["ok", f"{_describe_swap(earlier)} Only the start of {rollback.release.version} remains."])
             else:
                 self._check(rollback)
-                tokens.extend([_get_repeat_token(earlier)] if earlier else [])
+                if earlier:
+                    notes.append(["warning", f"{_describe_swap(earlier)} This restores the same point again."])
+                    tokens.append(_get_repeat_token(earlier))
             notes.extend(["warning", warning] for warning in _list_job_warnings(rollback))
             mismatches.extend(
                 f"{service} is not part of {rollback.release.version}, and starts on its current image with the "
@@ -218,6 +222,8 @@ class Restore:
         server.close(safety_copy.oid, incoming_oid)
         if failure := replacement.edit_project():
             raise JobRejectedError(failure)
+        for edit in cutover.files:  # so that a power failure cannot keep the swap and lose the edits
+            sync_directory(Path(edit.path).resolve().parent)
         server.swap(safety_copy.oid, incoming_oid, safety_copy.safety_copy_name)
         self.context.log(_describe_swap(restore))
         if failure := replacement.create_containers():
@@ -253,9 +259,19 @@ class Restore:
             return self._finish(restore, JobResult(JobStatus.FINISHED, f"The application is stopped. {reason}"))
         if restore.is_settled and not restore.cutover:
             raise JobRejectedError(f"{reason} The application and its database were not touched.")
-        if restore.is_settled:
-            reason += " The application was stopped, and its containers were started again. Its data is unchanged."
+        if restore.is_settled and restore.cutover:
+            reason += f" The data is unchanged. {self._describe_stopped_services(restore, restore.cutover)}"
         return JobResult(JobStatus.FINISHED, reason, 1, data={"changed": True, "restore": asdict(restore.progress)})
+
+    def _describe_stopped_services(self, restore: RestoreRecord, cutover: Cutover) -> str:
+        try:
+            containers = recovery.list_containers(recovery.create_cleanup_project(self.project), restore)
+        except JobRejectedError as error:
+            return f"The application's containers could not be checked. {error}"
+        stopped = [name for name in cutover.services if not any(item.is_active for item in containers.get(name, ()))]
+        if stopped:
+            return f"Not running: {join_names(stopped)}. Retry the restore, or run “docker compose up -d”."
+        return "The application was started again."
 
     def _finish(self, restore: RestoreRecord, switch_result: JobResult) -> JobResult:
         message, data = f"{_describe_swap(restore)} {switch_result.message}", dict(switch_result.data)

@@ -39,6 +39,13 @@ class PointStore:
                 f"{self.index_path} is damaged. Restore it, or delete it to give up the restore points."
             ) from None
 
+    def read_if_intact(self) -> PointIndex:
+        """Return an empty index for a damaged one, which the status reports, so that it cannot prevent a rollback."""
+        try:
+            return self.read()
+        except JobRejectedError:
+            return PointIndex()
+
     @contextmanager
     def edit(self) -> Iterator[PointIndex]:
         """Yield the index under its lock, and then store it durably."""

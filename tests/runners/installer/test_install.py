@@ -5,14 +5,19 @@ import shutil
 import ssl
 import threading
 import tomllib
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from apps.portal.views.client_zipapp import build_archive
 from rollback_portal.runner import command_line
+from rollback_portal.runner.databases.settings import Database
 from rollback_portal.runner.installer import commands
 from rollback_portal.runner.installer.host import InstallError
+from rollback_portal.runner.restore_points.records import RestoreRecord, StoredPoint
+from rollback_portal.runner.restore_points.store import PointStore
+from rollback_portal.runner.system.state import create_target_directory
 from tests.adapters.support.relay import write_certificate
 from tests.runners.fake_portal import FakePortal
 from tests.runners.installer.fake_host import FakeHost
@@ -63,6 +68,41 @@ def test_log_access_is_off_until_it_is_granted(host, portal, project):
     for options, expected in [([], None), (["--read-logs"], True), ([], True), (["--no-read-logs"], False)]:
         run("install", portal.option, "--compose", project, *options)
         assert tomllib.loads(host.config.read_text())["compose"]["shop"].get("read_logs") is expected
+
+
+def test_restore_points_and_restarts_are_granted_separately(host, portal, project, capsys):
+    host.databases = [{"engine": "postgres", "service": "db", "name": "shop"}]
+    host.containers[0]["Config"]["Labels"]["traefik.http.routers.shop.rule"] = "Host(`shop.test`)"
+    run("install", portal.option, "--compose", project, "--restore-points")
+    table = tomllib.loads(host.config.read_text())["compose"]["shop"]
+    assert (table["restore_points"], table.get("allow_restart")) == ({"service": "db", "name": "shop"}, None)
+    assert table["url"] == "http://shop.test"
+    assert f"sudo python3 {host.executable} restore-point ||" in capsys.readouterr().out
+
+    run("install", "--no-restore-points", "--allow-restart")
+    table = tomllib.loads(host.config.read_text())["compose"]["shop"]
+    assert (table["restore_points"], table["allow_restart"]) == (False, True)
+
+
+def test_uninstall_waits_for_a_restore_and_names_the_safety_copies(host, portal, project, capsys):
+    run("install", portal.option, "--compose", project)
+    store = PointStore(create_target_directory(host.state_directory, "compose", "shop"))
+    dump = StoredPoint(
+        "1", "", "", "", "", 1, database=Database("postgres", "db", "shop"), server="", oid=1, database_bytes=1
+    )
+    restore = RestoreRecord("shop", dump, "", replace(dump, id="2", safety_copy_name="shop_safety_copy_2"), "")
+    with store.edit() as index:
+        index.points = [dump]
+        index.record(restore)
+    with pytest.raises(InstallError):
+        run("uninstall")
+    assert host.is_running
+
+    store.record(replace(restore, is_swapped=True, is_settled=True))
+    run("uninstall")
+    output = capsys.readouterr().out
+    assert "deletes 1 dump" in output
+    assert "shop_safety_copy_2 stays" in output
 
 
 def test_uninstall_reverses_install_but_protects_unreported_rollbacks(host, portal, project):

@@ -151,6 +151,7 @@ class Shop:
 
     def start_runner(self, table: str = "", points: str = "") -> None:
         roles = dict.fromkeys(self.services, "other") | {"db": "data_store", "migrate": "job", "web": "application"}
+        roles |= {"worker": "application"} if "worker" in roles else {}
         config = (
             f"[compose.shop]\n{self.project.format_settings(PATH=f'{self.directory}/bin:/usr/bin:/bin')}"
             f'project = "{self.project.directory.name}"\nallow_restart = true\n'

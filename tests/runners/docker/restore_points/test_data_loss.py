@@ -3,6 +3,7 @@
 import pytest
 
 from tests.compose.engine_specs import CURRENT_DOCKER, SYSTEM_DOCKER
+from tests.runners.docker.restore_points.shop import SECRET
 
 pytestmark = pytest.mark.engines(SYSTEM_DOCKER, CURRENT_DOCKER)
 
@@ -37,13 +38,14 @@ def test_restore_and_undo_keep_every_acknowledged_row_despite_a_crash(shop):
 
 def test_damaged_dump_and_failed_staging_leave_the_application_running(shop):
     shop.reset()
-    shop.query("CREATE ROLE auditor; GRANT SELECT ON store.orders TO auditor")
+    # The row cannot be restored under another name, and the error quotes it.
+    shop.query("ALTER TABLE store.orders ADD CHECK (current_database() = 'shop')")
     point, _ = shop.upgrade()
     restore = shop.approve(point, shop.first)
     container_ids = shop.project.docker("ps", "--quiet")
 
-    shop.query("DROP OWNED BY auditor; DROP ROLE auditor")  # so the dump's last statements fail
     assert shop.run("restore", **restore)["status"] == "rejected"
+    assert f"Failing row contains (before, {SECRET})" in shop.project.docker("compose", "logs", "db")
     [dump] = shop.directory.glob("state/**/*.dump")
     assert dump.stat().st_mode & 0o777 == 0o600
     dump.write_bytes(dump.read_bytes()[:-20])

@@ -1,6 +1,7 @@
 """Capture, restore, Undo and restarts, with real Compose and Postgres."""
 
 import base64
+import os
 import shutil
 import zlib
 
@@ -9,15 +10,19 @@ import pytest
 from rollback_portal.runner.system.locks import lock_target
 from tests.compose.engine_specs import CURRENT_DOCKER, SYSTEM_DOCKER
 from tests.runners.docker.database_runner import Runner
+from tests.runners.docker.host import build_service
 from tests.runners.docker.restore_points.shop import PASSWORD, SECRET
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.engines(SYSTEM_DOCKER, CURRENT_DOCKER)
 
+RUNNER_ID = 61234
 PROPERTIES = """
 SELECT datdba::regrole, encoding, datcollate, datconnlimit, ARRAY(SELECT unnest(datacl)::text ORDER BY 1),
     ARRAY(SELECT concat(setrole, setconfig) FROM pg_db_role_setting WHERE setdatabase = d.oid ORDER BY 1)
 FROM pg_database d WHERE datname = current_database()
 """
+OPEN_STAGED_DATABASE = "UPDATE pg_database SET datallowconn = true WHERE datname LIKE '%restoring%'"
 PGBOUNCER = """
 [databases]
 * = host=/sockets user=app password={password}
@@ -118,6 +123,46 @@ def test_up_under_a_hold_does_not_migrate_again_and_the_fix_does(shop):
     assert (shop.order("fixed"), shop.query("SELECT count(note) FROM store.orders")) == ("3", ["0"])
 
 
+def test_added_service_is_refused_on_the_replaced_image_and_is_a_risk_on_another(shop):
+    shop.reset()
+    point = shop.take_point()
+    for image in ("shop:${TAG}", "shop:3"):
+        depends_on = {"web": {"condition": "service_healthy"}}
+        shop.services["worker"] = build_service(image, depends_on=depends_on)
+        shop.select("2")
+        shop.project.docker("compose", "up", "--detach")
+        shop.runner.kill()
+        shop.start_runner()
+        plan = shop.succeed("preflight", point=point, release=shop.first)
+        assert "worker is not part of 1" in plan["mismatches" if image == "shop:3" else "refusals"][0]
+
+    shop.succeed("restore", **shop.approve(point, shop.first))
+    assert (shop.order("later"), shop.project.get_version("worker")) == ("1", "3")
+
+
+def test_failed_swap_reverts_the_restored_configuration(shop):
+    def deploy(version, colour):
+        shop.select(version)
+        (shop.project.directory / ".env").write_text(f"TAG={version}\nCOLOUR={colour}\n")
+        return shop.up()
+
+    shop.reset()
+    shop.services["web"]["environment"]["COLOUR"] = "${COLOUR}"
+    first, point = deploy("1", "red"), shop.take_point()
+    deploy("2", "blue")
+    options = {"point": point, "release": first, "restore_configuration": True}
+    options["configuration_changes"] = shop.succeed("preflight", **options)["configuration_changes"]
+    restore = shop.approve(point, first) | options
+
+    # As the recovery does, this opens a database, so that the swap's statement has no effect when it arrives.
+    shop.intercept("before", "RENAME TO", shop.format_psql_command(OPEN_STAGED_DATABASE, "template1"))
+    assert shop.run("restore", **restore)["exit_code"] == 1
+    assert (shop.project.directory / ".env").read_text() == "TAG=2\nCOLOUR=blue\n"
+    assert (shop.list_extra_databases(), wait_until(lambda: shop.order("later"), interval=0.3)) == ([], "2")
+    shop.succeed("restore", **restore)
+    assert (shop.project.directory / ".env").read_text() == "TAG=1\nCOLOUR=red\n"
+
+
 def test_unhealthy_target_reports_the_restore_and_can_be_undone(shop):
     shop.reset()
     point, second = shop.upgrade()
@@ -162,10 +207,18 @@ def test_capture_describes_its_dump_and_a_failure_keeps_the_older_points(shop):
 def test_administrator_restores_and_deletes_the_safety_copy_without_the_portal(shop):
     shop.reset()
     shop.order("before")
-    assert shop.run_locally("restore-point").returncode == 0
-    [point] = shop.list_points()
-    shop.deploy("2")
     shop.runner.kill()
+    # As after an installation, the commands become an unprivileged user that has the service's capabilities.
+    shop.directory.chmod(0o711)
+    for path in (shop.runner.state_directory, *shop.runner.state_directory.rglob("*")):
+        os.chown(path, RUNNER_ID, RUNNER_ID)
+    result = shop.run_locally("restore-point")
+    assert result.returncode == 0, result
+    [dump] = shop.directory.glob("state/**/*.dump")
+    assert (dump.stat().st_uid, dump.parent.stat().st_uid) == (0, RUNNER_ID)
+    point = dump.stem
+    shop.select("2")
+    shop.project.docker("compose", "up", "--detach")
 
     assert point in shop.run_locally("releases").stdout
     assert shop.run_locally("rollback", "1", "--point", point).returncode == 2  # unconfirmed
