@@ -24,6 +24,7 @@ from rollback_portal.runner.restore_points.store import PointStore
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
 
 POINT_OPERATIONS = frozenset(RecoveryOperation) - {RecoveryOperation.START, RecoveryOperation.RESTART}
+RESTORE_ARGUMENTS = {"point", "checksum", "live_release"}  # besides those of a switch
 DEFAULT_MAX_MEGABYTES, DEFAULT_TIMEOUT_SECONDS = 2048, 900.0
 
 
@@ -45,35 +46,28 @@ class RestorePoints:
     def prepare(self, job: Job, switcher: Switcher) -> PreparedJob:
         """Accept POINT_OPERATIONS, and a `preflight` with a point. Raises JobRejectedError."""
         read = partial(PreparedJob, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
-        match job.operation, dict(job.arguments):
-            case RecoveryOperation.TAKE_POINT, arguments if not arguments:
-                return PreparedJob(partial(self._take, switcher), read_only=False, timeout_seconds=self.timeout_seconds)
-            case RecoveryOperation.KEEP_POINTS, {"good_release": str(release), "points": list(ids), **rest} if not rest:
-                return read(partial(_keep_points, release, [str(point_id) for point_id in ids]))
-            case RecoveryOperation.READ_POINT_CATALOGUE, {"point": str(point), **rest} if not rest:
-                return read(partial(self._read_catalogue, switcher, point))
-            case "preflight", {"point": str(point), **rest}:
-                rest = {key: value for key, value in rest.items() if key not in ("checksum", "live_release")}
-                if switch := SwitchRequest.parse(rest):
-                    check = self._bind(switcher, RestoreRequest(switch, point, None, None))
-                    return read(lambda context: check(context).run_preflight())
-            case RecoveryOperation.RESTORE, {
-                "point": str(point),
-                "checksum": str(checksum),
-                "live_release": str(live),
-                **rest,
-            }:
-                if switch := SwitchRequest.parse(rest):
-                    restore = self._bind(switcher, RestoreRequest(switch, point, checksum, live))
-                    return PreparedJob(
-                        lambda context: restore(context).execute(),
-                        read_only=False,
-                        timeout_seconds=self.support.timeout_seconds,
-                    )
+        arguments, point = job.arguments, job.arguments.get("point")
+        if job.operation == RecoveryOperation.TAKE_POINT and not arguments:
+            return PreparedJob(partial(self._take, switcher), read_only=False, timeout_seconds=self.timeout_seconds)
+        if job.operation == RecoveryOperation.KEEP_POINTS and set(arguments) == {"good_release", "points"}:
+            if isinstance(arguments["good_release"], str) and isinstance(arguments["points"], list):
+                return read(partial(_keep_points, arguments["good_release"], list(map(str, arguments["points"]))))
+        elif job.operation == RecoveryOperation.READ_POINT_CATALOGUE and set(arguments) == {"point"}:
+            return read(partial(self._read_catalogue, switcher, str(point)))
+        elif isinstance(point, str) and (
+            switch := SwitchRequest.parse({key: arguments[key] for key in arguments.keys() - RESTORE_ARGUMENTS})
+        ):
+            restore = partial(Restore, switcher, self.database, self.timeout_seconds)
+            if job.operation == "preflight":
+                return read(lambda context: restore(RestoreRequest(switch, point, None, None), context).run_preflight())
+            request = RestoreRequest(switch, point, arguments.get("checksum"), arguments.get("live_release"))
+            is_bound = isinstance(request.checksum, str) and isinstance(request.live_release, str)
+            if job.operation == RecoveryOperation.RESTORE and is_bound:
+                seconds = self.support.timeout_seconds
+                return PreparedJob(
+                    lambda context: restore(request, context).execute(), read_only=False, timeout_seconds=seconds
+                )
         raise JobRejectedError(f"“{switcher.title}” does not support this operation or its arguments.")
-
-    def _bind(self, switcher: Switcher, request: RestoreRequest) -> partial[Restore]:
-        return partial(Restore, switcher, self.database, self.timeout_seconds, request)
 
     def _take(self, switcher: Switcher, context: JobContext) -> JobResult:
         project = Project(switcher.settings, context)

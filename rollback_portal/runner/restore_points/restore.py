@@ -7,6 +7,7 @@ containers exist. A crash in between therefore lets neither release reach the ot
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -93,7 +94,11 @@ class Restore:
             return rollback
 
         result = run_preflight(plan, self.context)
-        additions = {"notes": notes, "mismatches": mismatches, "definition_changes": tokens}
+        additions: dict[str, Sequence[object]] = {
+            "notes": notes,
+            "mismatches": mismatches,
+            "definition_changes": tokens,
+        }
         return replace(result, data={**result.data, **{key: [*result.data[key], *additions[key]] for key in additions}})
 
     def execute(self) -> JobResult:

@@ -121,4 +121,4 @@ class PointStore:
 
 def compute_checksum(file: BinaryIO) -> str:
     file.seek(0)
-    return hashlib.file_digest(file, "sha256").hexdigest()  # type: ignore[arg-type]  # BinaryIO omits readinto()
+    return hashlib.file_digest(file, "sha256").hexdigest()  # type: ignore[call-overload]  # BinaryIO omits readinto()

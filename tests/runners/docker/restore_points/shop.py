@@ -110,7 +110,7 @@ class Shop:
 
     def reset(self, name: str = "shop", image: str = "shop:${TAG}", port: int = 5432, **services: object) -> None:
         """Start again with release 1, an empty database and a new runner. The database's container is reused."""
-        self.name = name
+        self.name, self.local_program = name, MODULE_COMMAND
         self.stop_runner()
         shutil.rmtree(self.directory / "state", ignore_errors=True)
         for path in ("before", "after", "compose.override.yaml"):
@@ -205,7 +205,7 @@ class Shop:
 
     def run_locally(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         options = ["--config", str(self.runner.config_path), "--state-dir", str(self.runner.state_directory)]
-        command = [*MODULE_COMMAND, *arguments, *options]
+        command = [*self.local_program, *arguments, *options]
         return subprocess.run(command, cwd=REPOSITORY, stdin=subprocess.DEVNULL, capture_output=True, text=True)
 
     def fetch_status(self) -> dict:

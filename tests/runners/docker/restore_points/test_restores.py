@@ -7,6 +7,7 @@ import zlib
 
 import pytest
 
+from apps.portal.views.client_zipapp import build_archive
 from rollback_portal.runner.system.locks import lock_target
 from tests.compose.engine_specs import CURRENT_DOCKER, SYSTEM_DOCKER
 from tests.runners.docker.database_runner import Runner
@@ -17,6 +18,7 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.engines(SYSTEM_DOCKER, CURRENT_DOCKER)
 
 RUNNER_ID = 61234
+SYSTEM_PYTHON = "/usr/bin/python3"
 PROPERTIES = """
 SELECT datdba::regrole, encoding, datcollate, datconnlimit, ARRAY(SELECT unnest(datacl)::text ORDER BY 1),
     ARRAY(SELECT concat(setrole, setconfig) FROM pg_db_role_setting WHERE setdatabase = d.oid ORDER BY 1)
@@ -205,7 +207,11 @@ def test_capture_describes_its_dump_and_a_failure_keeps_the_older_points(shop):
 
 
 def test_administrator_restores_and_deletes_the_safety_copy_without_the_portal(shop):
+    if not os.path.exists(SYSTEM_PYTHON):
+        pytest.skip("There is no Python that an unprivileged user can read.")
     shop.reset()
+    (shop.directory / "runner.pyz").write_bytes(build_archive("runner"))
+    shop.local_program = (SYSTEM_PYTHON, "-IS", str(shop.directory / "runner.pyz"))
     shop.order("before")
     shop.runner.kill()
     # As after an installation, the commands become an unprivileged user that has the service's capabilities.
