@@ -6,11 +6,12 @@ import re
 from collections.abc import Iterator, Mapping
 
 from django.contrib.postgres.expressions import ArraySubquery
-from django.db.models import BooleanField, Case, CharField, Func, QuerySet, Value, When
+from django.db.models import Case, CharField, Func, QuerySet, Value, When
 from django.db.models.functions import Collate, Left
 from django.urls import reverse
 
 from apps.accounts.permissions import Principal, filter_by_visibility
+from apps.core.array_lookups import EqualsAny
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Service, list_spellings
 from apps.deployments.permissions import get_release_visibility, may_see_releases
 from apps.web.search import ResultKind, SearchQuery, SearchResult, search_source
@@ -23,14 +24,6 @@ LAST_CHARACTER = "\U0010ffff"
 TEXT_COLUMNS = ("version", "summary", "author", "reference")
 FORMER_SLUGS = Func("former_slugs", Value(" "), function="array_to_string", output_field=CharField())
 RESULT_FIELDS = ("version", "commit", "summary", "deployed_at", "service__slug", "service__name", "environment__name")
-
-
-class EqualsAny(Func):
-    """SQL condition that a value is in an array."""
-
-    template = "(%(expressions)s))"
-    arg_joiner = " = ANY("
-    output_field = BooleanField()
 
 
 @search_source(ResultKind.SERVICE)

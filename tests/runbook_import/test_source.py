@@ -40,11 +40,11 @@ def test_only_the_two_seeds_with_mojibake_are_repaired() -> None:
     for name, path in SEEDS.items():
         source = read_source(path.read_bytes())
         # Only these two sample runbooks contain mojibake; the numbers are their affected lines.
-        assert len(source.repaired_lines) == {"decision-tree": 3, "generated-handbook": 3}.get(name, 0)
+        pairs = zip(path.read_bytes().decode().split("\n"), source.lines, strict=True)
+        repaired_count = sum(original != cleaned for original, cleaned in pairs)
+        assert repaired_count == {"decision-tree": 3, "generated-handbook": 3}.get(name, 0)
         text = "\n".join(source.lines)
         assert not any(sequence in text for sequence in ("‚úÖ", "‚Üí", "√©", "\uf8ff", "â†’", "âœ…"))
-        if not source.repaired_lines:
-            assert text.encode() == path.read_bytes()
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])

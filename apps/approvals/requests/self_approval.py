@@ -23,8 +23,6 @@ from apps.approvals.voters.involvement import describe_missing_confirmation
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 
-NO_APPROVAL_MESSAGE = "No approval needed. Anyone with permission to propose rollbacks here can start this one."
-
 
 def needs_no_approvers(approval_request: ApprovalRequest) -> bool:
     """Return whether the request requires no votes. No query if its slots were prefetched."""

@@ -30,10 +30,9 @@ class UnreadableDocumentError(Exception):
 
 @dataclass(frozen=True)
 class DocumentSource:
-    """A document's lines, and the 1-based numbers of those that had garbled or invisible characters."""
+    """A document's lines, without garbled or invisible characters."""
 
     lines: tuple[str, ...]
-    repaired_lines: frozenset[int] = frozenset()
 
 
 def read_source(data: bytes) -> DocumentSource:
@@ -72,10 +71,7 @@ def decode_source(data: bytes) -> DocumentSource:
     """Return the cleaned lines without applying the upload limits, which a document may exceed after redaction."""
     text = _normalise(data.decode("utf-8-sig"))
     repaired = INVISIBLE_CHARACTER_RE.sub("", repair_mojibake(text))
-    repaired_lines = repaired.split("\n")
-    pairs = zip(text.split("\n"), repaired_lines, strict=True)  # repair keeps the line count
-    changed_numbers = {number for number, (original, cleaned) in enumerate(pairs, start=1) if original != cleaned}
-    return DocumentSource(tuple(repaired_lines), frozenset(changed_numbers))
+    return DocumentSource(tuple(repaired.split("\n")))
 
 
 def _normalise(text: str) -> str:

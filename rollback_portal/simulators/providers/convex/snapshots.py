@@ -14,7 +14,6 @@ from .account import api_error, require_deployment, require_operation
 from .seed import Deployment
 
 ROUTES = Routes()
-NANOSECONDS_PER_SECOND = 1_000_000_000
 
 
 @ROUTES.add("POST", "/api/export/request/zip")
