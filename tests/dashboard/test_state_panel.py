@@ -7,7 +7,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import Condition, ConditionEnding, ConditionKind
 from apps.incidents import lifecycle
-from apps.web.decision_panel import NO_CHANGE, UNKNOWN, Facet
+from apps.web.decision_panel import NO_CHANGE, Facet
 from tests.db_triggers import triggers_disabled
 from tests.detection.conftest import calm_scenario
 from tests.detection.support.failed_verification import add_person, add_scoped_person
@@ -33,7 +33,7 @@ def test_rollback_states_stored_losses_and_leaves_the_rest_unknown(calm_scenario
     (transition,) = panel.changes.transitions
     assert (transition.source, transition.target, panel.primary.label) == ("v2.31.0", "v2.30.4", "Roll back")
     assert [risk.headline for risk in panel.risks.severe] == ["New carts are lost."]
-    assert (panel.changes.facets.variables, panel.changes.facets.flags) == (UNKNOWN, None)
+    assert (panel.changes.facets.variables, panel.changes.facets.flags) == (None, None)
     assert NO_CHANGE not in [facet for *_, facet in panel.changes.facets.rows]
 
 

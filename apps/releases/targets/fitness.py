@@ -72,10 +72,10 @@ def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> Fi
     if context.before is None:
         return FitnessOutcome(None, "No incident start time to compare with.")
     if adjust_time(deployment.deployed_at) < adjust_time(context.before):
-        return FitnessOutcome(True, "Deployed before the issue started.")
+        return FitnessOutcome(True, "Deployed before the incident.")
     if context.fixes_since and deployment.deployed_at > context.fixes_since and deployment.has_passed_verification:
         return FitnessOutcome(True, "Deployed and verified during the incident.")
-    return FitnessOutcome(False, "Deployed after the issue started.")
+    return FitnessOutcome(False, "Deployed since the incident began.")
 
 
 def _check_served_production(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:

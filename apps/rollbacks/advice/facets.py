@@ -16,10 +16,10 @@ SAME_IN_BOTH = Facet("Same in both", "muted")
 CHANGED_BY_PLAYBOOK = Facet("Changed by the playbook", "warning")
 
 
-def describe_variables(change: DeploymentChange) -> Facet:
-    """State how the releases differ. Whether a switch brings the target's variables back depends on the host."""
+def describe_variables(change: DeploymentChange) -> Facet | None:
+    """State how the releases differ, if the host reports it. Whether a switch restores them depends on the host."""
     if change.is_configuration_changed is None:
-        return UNKNOWN
+        return None
     if change.variables:
         return describe_differences(len(change.variables))
     return Facet("Some differ") if change.is_configuration_changed else SAME_IN_BOTH

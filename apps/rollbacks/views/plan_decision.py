@@ -137,14 +137,14 @@ def build_facets(member: Member, code_changes: CodeChanges | None = None) -> Fac
     """Return what a plan does to the code, the variables, the database and the flags."""
     plan = member.plan
     if plan is None:
-        return Facets(code=UNKNOWN, variables=UNKNOWN)
+        return Facets()
     effects = member.effects
     has_opaque_step = _has_opaque_step(plan, effects)
     untouched = UNKNOWN if has_opaque_step else NO_CHANGE
     has_flag_provider = "flags" in member.environment.connected_roles
     return Facets(
         code=_describe_code(effects, code_changes) or untouched,
-        variables=_describe_variables(member, has_opaque_step=has_opaque_step) or untouched,
+        variables=_describe_variables(member, has_opaque_step=has_opaque_step),
         database=_describe_database(plan, effects) or untouched,
         flags=_describe_flags(plan, effects) or (untouched if has_flag_provider else None),
     )
@@ -167,12 +167,12 @@ def merge_facets(members: Sequence[Member]) -> Facets:
         return Facet("Varies by environment", "warning" if any(row.tone == "warning" for row in values) else "normal")
 
     facets = [build_facets(member) for member in members] or [Facets()]
-    flags = [row.flags for row in facets if row.flags]
+    has_variables = any(row.variables for row in facets)
     return Facets(
         code=merge([row.code or UNKNOWN for row in facets]),
-        variables=merge([row.variables or UNKNOWN for row in facets]),
+        variables=merge([row.variables or UNKNOWN for row in facets]) if has_variables else None,
         database=merge([row.database or UNKNOWN for row in facets]),
-        flags=merge(flags) if flags else None,
+        flags=merge([row.flags for row in facets]),
     )
 
 
@@ -216,15 +216,17 @@ def _describe_variables(member: Member, *, has_opaque_step: bool) -> Facet | Non
     if effects.find(EffectKind.BUILD):
         return UNKNOWN  # a new build reads the current variables
     if effects.release is None:
-        return None
+        return UNKNOWN if has_opaque_step else NO_CHANGE
     facet = _compare_variables(member)
-    return Facet(f"{facet.text}, but a step may change them") if has_opaque_step and facet == SAME_IN_BOTH else facet
+    if has_opaque_step and facet == SAME_IN_BOTH:
+        return Facet(f"{SAME_IN_BOTH.text}, but a step may change them")
+    return facet
 
 
-def _compare_variables(member: Member) -> Facet:
+def _compare_variables(member: Member) -> Facet | None:
     """At most one query."""
     source, target = member.source, member.target
-    return describe_variables(compare_deployments(target, source)) if source and target else UNKNOWN
+    return describe_variables(compare_deployments(target, source)) if source and target else None
 
 
 def _describe_database(plan: PlanDocument, effects: Effects) -> Facet | None:

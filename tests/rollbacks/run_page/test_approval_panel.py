@@ -72,11 +72,11 @@ def test_no_change_is_stated_only_where_it_is_known(scenario: Scenario, extra_st
     assert facets.flags == Facet(f"Turns off {len(scenario.bad.flags)}")
 
 
-def test_release_switch_may_change_variables(scenario: Scenario) -> None:
+def test_variables_are_omitted_if_the_host_does_not_report_them(scenario: Scenario) -> None:
     changes = get_panel(scenario.ava, scenario.propose(ONLY_HOSTING)).changes
 
     assert [(row.source, row.target) for row in changes.transitions] == [("v2.31.0", "v2.30.4")]
-    assert (changes.facets.variables, changes.facets.flags) == (UNKNOWN, NO_CHANGE)
+    assert (changes.facets.variables, changes.facets.flags) == (None, NO_CHANGE)
 
 
 def test_why_has_the_error_rate_only_while_it_fails(scenario: Scenario) -> None:

@@ -60,7 +60,7 @@ def store_configurations(scenario, good, bad):
 
 @pytest.mark.parametrize(
     ("good", "bad", "expected"),
-    [("a", "a", Facet("Same in both", "muted")), ("a", "b", Facet("Some differ")), ("", "", UNKNOWN)],
+    [("a", "a", Facet("Same in both", "muted")), ("a", "b", Facet("Some differ")), ("", "", None)],
 )
 def test_variables_are_the_same_on_every_screen(outage, monkeypatch, good, bad, expected):
     store_configurations(outage, good, bad)
