@@ -85,6 +85,7 @@ nav:
       - respond/other-fixes.md
       - respond/coordinated-rollback.md
       - respond/roll-back-a-migration.md
+      - respond/restore-a-point.md
       - respond/portal-outage.md
       - respond/resolve-an-incident.md
       - respond/correct-an-incident.md
@@ -95,6 +96,7 @@ nav:
           - configure/connect-a-provider.md
           - configure/services.md
           - configure/runners.md
+          - configure/restore-points.md
           - configure/engines.md
           - start/small-teams.md
           - configure/approval-rules.md
