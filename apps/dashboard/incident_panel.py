@@ -69,17 +69,19 @@ def add_group_action(
 
 
 def build_resolved_panel(incident: Incident, diagnosis: Diagnosis, runs: Sequence[Rollback]) -> StatePanel:
-    """State what the incident's runs did, and what is still observed, because resolving an incident repairs nothing."""
+    """State what the incident's runs did, and what has outlasted it, because resolving an incident repairs nothing."""
     environment, is_failing = diagnosis.environment, get_health(diagnosis.environment).is_failing
     actions = [describe_action(run) for run in reversed(runs) if run.environment_id == environment.pk]
-    report = StateReport(observed=diagnosis.report.observed, done=[action for action in actions if action])
+    closed_at = incident.marked_resolved_at or incident.resolved_at
+    observed = [row for row in diagnosis.report.observed if closed_at and row.at <= closed_at]
+    report = StateReport(observed=observed, done=[action for action in actions if action])
     header = Header(icon="check", title="Resolved", caption="The incident ended", at=incident.resolved_at)
     postmortem = Action("Open post-mortem", url=reverse("postmortems:postmortem", args=[incident.pk]))
     if not is_failing and not report.observed:
         return StatePanel(
             environment, report, DecisionPanel(id=STATE_PANEL_ID, header=header, primary=postmortem), "resolved"
         )
-    header = replace(header, icon="activity", title=f"{environment} is failing" if is_failing else header.title)
+    header = replace(header, icon="activity", title=f"{environment} is failing now" if is_failing else header.title)
     url = reverse("releases:service", args=[environment.service.slug], query={"environment": environment.name})
     decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=(Action("View service", url=url), postmortem))
     return StatePanel(environment, report, decision, "failing" if is_failing else "neutral")

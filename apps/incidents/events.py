@@ -31,7 +31,7 @@ IMPACT_CHANGED = register_event_kind("incident.impact_changed", "{actor} set the
 ENVIRONMENT_RECOVERED = register_event_kind(
     "incident.environment_recovered", "{actor} marked {environment} as recovered"
 )
-RECOVERED = register_event_kind("incident.recovered", "{environment} recovered")
+RECOVERED = register_event_kind("incident.recovered", "{environment} had recovered")
 RELAPSED = register_event_kind("incident.relapsed", "{environment} was affected again")
 FAILURE_DETECTED = register_event_kind("incident.failure_detected", "New failure in {environment}")
 SCOPE_EVENT_KINDS = frozenset(

@@ -54,7 +54,7 @@ class Metric:
 
 TIME_TO_DETECTION = Metric(
     name="notice",
-    title="Time to detect",
+    title="Time to declare",
     description="Time from the start of the incident until it was declared. Excludes incidents with no start time.",
     target_field="detect_minutes",
     default_target=5,

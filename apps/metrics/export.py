@@ -20,7 +20,7 @@ from apps.rollbacks.models import Rollback
 CSV_COLUMNS = ("group", "figure", "unit", "cases", "value", "nine_of_ten", "target", "state")
 WHOLE_PERIOD_LABEL = "whole period"
 # The title is the only identifier of a metric in the CSV file, so a renamed metric keeps its released one.
-RELEASED_TITLES = {"recover": "Time to recover"}
+RELEASED_TITLES = {"notice": "Time to detect", "recover": "Time to recover"}
 
 
 @dataclass(frozen=True)

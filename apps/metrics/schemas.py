@@ -153,7 +153,7 @@ class MetricTargetValue(ResponseSchema):
 class MetricTargetsResponse(ResponseSchema):
     """The target of each metric."""
 
-    notice: MetricTargetValue = Field(description="Time to detect.")
+    notice: MetricTargetValue = Field(description="Time to declare.")
     decide: MetricTargetValue = Field(description="Time to decide.")
     recover: MetricTargetValue = Field(description="Rollback duration.")
     close: MetricTargetValue = Field(description="Time to close.")

@@ -80,7 +80,7 @@ def _describe_release(incident: Incident, release: Deployment, zone: tzinfo) -> 
     live_at = timezone.localtime(go_live.at, zone)
     is_same_day = live_at.date() == timezone.localdate(incident.started_at, zone)
     text = describe_go_live(release.version, str(release.environment), go_live)
-    text += f" at {live_at:%H:%M %Z}" if is_same_day else f" on {live_at:%d %B at %H:%M %Z}"
+    text += f" by {live_at:%H:%M %Z}" if is_same_day else f" by {live_at:%d %B, %H:%M %Z}"
     return f"{text}."
 
 
@@ -92,7 +92,7 @@ def _describe_recovery(incident: Incident) -> list[str]:
     origin = " from the declaration" if incident.start_source == StartSource.DECLARED else ""
     objective = format_duration(recovery.objective.total_seconds())
     verdict = "exceeding" if recovery.is_exceeded else "within"
-    return [f"Recovered after {duration}{origin}, {verdict} the RTO of {objective}."]
+    return [f"Recovered after at most {duration}{origin}, {verdict} the RTO of {objective}."]
 
 
 def _describe_runs(incident: Incident, zone: tzinfo) -> list[str]:

@@ -103,7 +103,7 @@ PARTS = {
     "degraded": "Degraded performance",
     "delayed": "Delayed",
     "failing": "Outage",
-    "partial_outage": "Partial outage",
+    "partial_outage": "Disruption",  # the default for a P1, which may be slow, partly down or down
     "major_outage": "Major outage",
     "maintenance": "Maintenance",
     "unknown": "Unknown",
@@ -126,6 +126,7 @@ NEXT_UPDATE_OVERDUE = "Update overdue since"
 UPDATE_OVERDUE = "Overdue since"
 NO_UPDATE_SCHEDULED = "Not scheduled"
 NO_NEXT_UPDATE = "No update scheduled"
+FAILED_CHECKS = "Recent checks found errors"
 INSTRUCTIONS = "What you need to do"
 INSTRUCTIONS_KEPT = f"“{INSTRUCTIONS}” is still shown. Anyone who may send updates can withdraw it in the portal."
 DATA_LOSS_NOTICE = "Data loss notice"
@@ -170,7 +171,7 @@ UPTIME, NO_UPTIME = "uptime", "Uptime not available"  # also if there is data, b
 MONITORED = "monitored"
 UPTIME_HEADING = "How uptime is calculated"
 UPTIME_METHOD = (
-    "Uptime is the share of time outside a partial or major outage, from the start of an incident until it is "
+    "Uptime is the share of time outside a disruption or a major outage, from the start of an incident until it is "
     "resolved. Degraded performance and maintenance do not count as downtime. A day counts only if automated checks "
     "confirmed that the component was healthy, or if an incident or maintenance was published for it. Days without "
     "data are left out; they do not count as up."

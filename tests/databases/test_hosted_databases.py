@@ -161,7 +161,7 @@ def test_failed_read_shows_the_runners_remedy_and_is_no_outage(project):
     project.failure = JobResult(JobStatus.FINISHED, "Start the service.", reader.CONNECTION_FAILED_EXIT_CODE)
     project.release("v2")
     assert project.assess(target).evidence.gap == Gap.READ_FAILED
-    assert project.failure.message in project.get_fix(target).instruction
+    assert project.get_fix(target).instruction.endswith(f"”: {project.failure.message}")
     assert not project.environment.conditions.filter(kind="dependency").exists()
 
 

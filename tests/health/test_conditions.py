@@ -170,6 +170,7 @@ def test_crashing_process_lasts_until_it_is_stable(environment):
 
     report_worker(environment, is_crashing=False, ago=190)
     assert not is_current(environment.conditions.get(until=None), environment, seconds_ago(190))
+    assert describe_condition(environment.conditions.get()) == "`worker` was crashing."
 
     report_worker(environment, is_crashing=False)
     assert environment.conditions.get().has_recovered

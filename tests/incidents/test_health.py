@@ -94,12 +94,19 @@ def test_monitored_incident_reports_failing_service(ian: Any, environment: Any) 
     assert load_panel(incident, ian).report.observed
 
 
-def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -> None:
+def test_resolved_incident_lists_the_failure_that_outlasted_it(ian: Any, environment: Any) -> None:
+    incident = create_recovered_incident(environment)
+    record_probe_round(environment, 5)
+    panel = load_panel(lifecycle.resolve(incident, by=ian, anyway=True), ian)
+    assert (panel.tone, len(panel.report.observed)) == ("failing", 1)
+
+
+def test_resolved_incident_points_to_a_later_failure_without_listing_it(ian: Any, environment: Any) -> None:
     incident = lifecycle.resolve(create_recovered_incident(environment), by=ian)
     assert load_panel(incident, ian).tone == "resolved"
     record_probe_round(environment, 5)
     panel = load_panel(incident, ian)
-    assert (panel.tone, len(panel.report.observed), panel.decision.primary) == ("failing", 1, None)
+    assert (panel.tone, len(panel.report.observed), panel.decision.primary) == ("failing", 0, None)
 
 
 def test_commander_is_reminded_until_stakeholders_are_updated(browser_for: Any, ian: Any, environment: Any) -> None:

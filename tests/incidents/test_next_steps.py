@@ -83,7 +83,7 @@ def read_title(story):
 def test_outage_and_incident_are_no_evidence_against_a_release(story):
     open_condition(story.environment, "checks")
     report = read_report(story)
-    assert (len(report.observed), report.changed[-1].text, report.next_step) == (1, "v2 went live.", None)
+    assert (len(report.observed), report.changed[-1].text, report.next_step) == (1, "v2 was reported live.", None)
 
 
 def test_checks_that_last_failed_before_the_release_are_not_stated_until_they_fail_again(story):
@@ -229,7 +229,7 @@ def test_rollback_that_helped_is_followed_by_resolving_and_then_by_the_fix(story
     Condition.objects.update(figures=FAILED_CHECKS | {"ending": "recovered"})
     report = read_report(story)
     assert (report.next_step.title, [action.run_id for action in report.done]) == ("Resolve the incident", [run.pk])
-    assert "v1 went live again." not in [change.text for change in report.changed]
+    assert "v1 was reported live again." not in [change.text for change in report.changed]
 
     lifecycle.resolve(story.incident, by=SYSTEM, anyway=True)
     assert read_title(story) == "Deploy the fix"

@@ -137,6 +137,7 @@ def test_recovery_from_a_crash_is_dated_when_it_was_measured_and_not_when_it_was
 
     probe(environment)
     assert recovered_at(incident) == ended_at
+    assert incident.events.get(kind="incident.recovered").occurred_at == ended_at
 
 
 def test_recovery_time_outlives_its_condition(incident, ian):
@@ -160,7 +161,7 @@ def test_later_run_single_failure_resolution_and_new_rto_change_nothing(incident
     assert get_recovery(reload(incident)) == recovery
     assert incident.events.filter(kind="incident.recovered").count() == 1
     assert api_client_for(ian).get(f"/incidents/{incident.pk}").json()["recovered_at"]
-    assert "Met in" in browser_for(ian).get(incident.get_absolute_url()).text
+    assert 'Met <span class="muted">(' in browser_for(ian).get(incident.get_absolute_url()).text
     assert "within the RTO" in build_initial_content(reload(incident))["summary"]
 
 

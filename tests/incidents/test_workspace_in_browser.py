@@ -101,7 +101,7 @@ def test_rollback_is_approved_and_followed_in_place(settings, scenario, live_wor
         expect(page.locator("#decision [data-result]")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
         expect(draft).to_have_value("Checking the logs")
         page.get_by_role("button", name="Mark as recovered").click()
-        expect(page.locator("#recovery-time")).to_contain_text("Met in")
+        expect(page.locator("#recovery-time")).to_contain_text("Met (")
         page.get_by_role("link", name="Resolve incident").click()
         page.get_by_role("button", name="Resolve incident").click()
         expect(page.locator("[data-incident-state=resolved]")).to_be_visible(timeout=LIVE_TIMEOUT_MS)

@@ -33,7 +33,7 @@ def test_page_shows_met_and_missed_targets_and_lists_cases(browser_for, ian, his
     browser = browser_for(ian)
     report = browser.get("/incident-metrics/performance/").context["report"]
     # The default targets are 5 minutes to detect and 2 minutes to decide.
-    assert "On target: time to detect" in report.verdict
+    assert "On target: time to declare" in report.verdict
     assert "Off target: time to decide" in report.verdict
     assert (report.overall[1].value_label, report.overall[1].state) == ("6m", "missed")
     # `missing=1` lists only the cases that missed the target, each with its "RB-" reference.
@@ -131,4 +131,6 @@ def test_setting_targets_requires_publish_permission(browser_for, ian, environme
     targets = get_effective_targets(organisation)
     # The source is "yours" for the organisation's own target and "usual" for the default.
     assert (targets["notice"].value, targets["notice"].source, targets["success"].source) == (3, "yours", "usual")
-    assert Event.objects.get(kind="targets.changed").text == f"{rae.name} updated the metric targets: time to detect 3m"
+    assert (
+        Event.objects.get(kind="targets.changed").text == f"{rae.name} updated the metric targets: time to declare 3m"
+    )

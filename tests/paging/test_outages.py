@@ -33,6 +33,7 @@ from tests.communications.support.paging import (
 from tests.detection.support.outages import DOWN, report_failing_store, report_outage, store_rounds
 from tests.detection.support.response import respond
 from tests.incidents.factories import IncidentFactory
+from tests.story_model.markup import parse_html
 from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.core
@@ -137,7 +138,9 @@ def test_any_responder_can_acknowledge_on_the_overview(team, stella):
     assert not lifecycle.may_acknowledge(stella, page)
     assert make_api_client(team.manager).post(f"/api/v1/pages/{page.pk}/acknowledgement").status_code == 404
     client, path = sign_in(team.manager, force=True), reverse("paging:acknowledge_page", args=[page.pk])
-    assert path in client.get("/").text
+    html = client.get("/").text
+    assert path in html
+    assert parse_html(html).find(id=f"title-{page.pk}").text.startswith("Page from ")
     assert client.post(path).url == page.subject_url
     assert Page.objects.get().acknowledged_by == team.manager
 

@@ -51,7 +51,7 @@ def test_merged_environment_has_a_chart_for_viewers_with_access(incident, enviro
 
 def test_rates_and_missing_values_are_left_out(incident):
     rows = render_metrics_table(incident).splitlines()[2:]
-    assert [row.split("|")[1].strip() for row in rows] == ["Time to detect", "Time to close", "Affected users"]
+    assert [row.split("|")[1].strip() for row in rows] == ["Time to declare", "Time to close", "Affected users"]
     assert {*ADVERSE_OUTCOMES, SUCCESS_RATE.name} == {metric.name for metric in METRICS if metric.is_ratio}
 
 

@@ -109,7 +109,7 @@ def test_release_is_named_only_as_far_as_the_evidence_or_a_user_singles_it_out(i
 
     fail_verification(Incident.objects.get().environment, ago=300)
     summary, markers = get_summary_and_markers()
-    observation = f"v9 went live in portal production at {release.deployed_at:%H:%M} UTC."
+    observation = f"v9 went live in portal production by {release.deployed_at:%H:%M} UTC."
     assert (summary.splitlines()[1], markers["v9"]) == (f"{observation} It failed verification.", release.deployed_at)
 
     Incident.objects.update(suspect=release)
@@ -141,7 +141,7 @@ def test_release_is_not_dated_by_the_undo_that_brought_it_back(incident, release
     Deployment.objects.filter(pk=release.pk).update(went_live_at=undone_at)
 
     summary, _ = get_summary_and_markers()
-    assert f"v9 went live in portal production at {release.deployed_at:%H:%M} UTC." in summary
+    assert f"v9 went live in portal production by {release.deployed_at:%H:%M} UTC." in summary
 
 
 def test_release_that_failed_after_the_resolution_is_not_named(incident, release):

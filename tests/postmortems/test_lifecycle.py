@@ -44,7 +44,7 @@ def test_first_draft_is_generated_from_audit_log(incident, postmortem, ian):
     text = export_markdown(incident, postmortem.latest_revision)
     assert "Share links fail for agencies (P1; portal, production). Started " in text
     assert "About 65% of users were affected." in text
-    assert "| Time to detect | 9m | 5m |" in text
+    assert "| Time to declare | 9m | 5m |" in text
     assert postmortem.latest_revision.causes == ""
     assert f"{ian.name} declared P1: Share links fail for agencies" in text
     # Starting again returns the existing postmortem.

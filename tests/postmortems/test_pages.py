@@ -56,7 +56,7 @@ def test_editor_compares_the_recovery_with_the_rto(browser_for, incident, ian, r
     Incident.objects.filter(pk=incident.pk).update(rto_minutes=rto_minutes)
     url = lifecycle.start(incident, by=ian).get_absolute_url()
     text = " ".join(strip_tags(browser_for(ian).get(f"{url}edit/").text).split())
-    assert re.search(rf"Time to detect ?9m.* Time to recover 9m.* RTO of \w+ {verdict}", text)
+    assert re.search(rf"Time to declare ?9m.* Time to recover At most 9m.* RTO of \w+ {verdict}", text)
 
 
 def test_api_enforces_same_rules_as_pages(api_client_for, incident, ian, tom, stella, mallory):

@@ -10,7 +10,7 @@ from apps.status_pages.updates.fact_check import IncidentFacts, find_placeholder
 
 NOW = datetime(2026, 3, 1, 3, 0, tzinfo=UTC)
 DATA_LOST = IncidentFacts(NOW, losses=["Orders since 02:40 are gone."])
-FAILING = IncidentFacts(NOW, error_rate_text="One in three requests fails")
+FAILING = IncidentFacts(NOW, has_failing_checks=True)
 HEALTHY_IN_25_MINUTES = IncidentFacts(NOW, healthy_at=NOW + timedelta(minutes=25))
 
 

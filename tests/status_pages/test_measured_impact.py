@@ -15,6 +15,7 @@ from apps.incidents import lifecycle
 from apps.incidents.impact import scope
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.incidents.lifecycle import merging
+from apps.status_pages.status_labels import FAILED_CHECKS
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.status_page.stakeholder_home import build_home
 from apps.status_pages.status_page.uptime import list_histories
@@ -32,8 +33,6 @@ from tests.story_model.markup import parse_html
 from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["amy", "open_status_page"]
-
-TOTAL_OUTAGE = "Almost all of our checks are failing"
 
 
 @pytest.fixture
@@ -76,11 +75,11 @@ def get_home_states(organisation, visibility=FULL_VISIBILITY):
 @pytest.mark.parametrize(
     ("severity", "failures", "state", "sentence"),
     [
-        ("P2", 95, "major_outage", TOTAL_OUTAGE),
-        ("P2", 94, "partial_outage", "About 9 in 10 of our checks are failing"),
-        ("P2", 9, "partial_outage", "About 1 in 11 of our checks is failing"),
-        ("P2", 8, "degraded", "8.0% of our checks are failing"),
-        ("P0", 33, "major_outage", "About 1 in 3 of our checks is failing"),
+        ("P2", 95, "major_outage", FAILED_CHECKS),
+        ("P2", 94, "partial_outage", FAILED_CHECKS),
+        ("P2", 9, "partial_outage", FAILED_CHECKS),
+        ("P2", 8, "degraded", FAILED_CHECKS),
+        ("P0", 33, "major_outage", FAILED_CHECKS),
         ("P1", 0, "partial_outage", ""),
     ],
 )
@@ -135,9 +134,9 @@ def test_worst_displayed_state_leads_the_home_page(environment, billing, stella)
 def test_stated_impact_wins_until_it_is_cleared(read_pages, incident, environment, ian):
     record_probe_round(environment, 20)
     set_impacts(incident, [ImpactChange(environment, impact="degraded")], by=ian)
-    assert read_pages(incident) == ("degraded", TOTAL_OUTAGE)
+    assert read_pages(incident) == ("degraded", FAILED_CHECKS)
     set_impacts(incident, [ImpactChange(environment, impact="")], by=ian)
-    assert read_pages(incident) == ("major_outage", TOTAL_OUTAGE)
+    assert read_pages(incident) == ("major_outage", FAILED_CHECKS)
 
 
 def test_bar_of_today_is_raised_with_the_component_but_uptime_is_not(incident, environment, open_status_page):
@@ -153,7 +152,7 @@ def test_relapse_is_not_shown_as_recovering(read_pages, incident, environment):
     store_recovery(incident, timezone.now())
     assert read_pages(incident) == ("recovering", "")
     record_probe_round(environment, 20)
-    assert read_pages(incident) == ("major_outage", TOTAL_OUTAGE)
+    assert read_pages(incident) == ("major_outage", FAILED_CHECKS)
 
 
 def test_api_keeps_the_incidents_impact(open_status_page, incident, environment, ian, client):
@@ -180,7 +179,7 @@ def test_additional_environment_is_raised_only_for_those_who_see_it(open_status_
     scope.add_environments(incident, [billing], by=ian)
     record_probe_round(billing, 20)
     assert get_home_states(organisation) == ("major_outage", {primary_id: "degraded", billing.pk: "major_outage"})
-    assert build_home(organisation, FULL_VISIBILITY).status.impact_text == f"{TOTAL_OUTAGE} (billing)"
+    assert build_home(organisation, FULL_VISIBILITY).status.impact_text == f"{FAILED_CHECKS} (billing)"
 
     restricted = Visibility(environments=frozenset({primary_id}))
     assert get_home_states(organisation, restricted) == ("degraded", {primary_id: "degraded"})

@@ -125,7 +125,7 @@ def test_long_incident_stays_listed_after_resolution(client, environment):
     ("severity", "state", "label"),
     [
         ("P0", "failing", "Major outage"),
-        ("P1", "failing", "Partial outage"),
+        ("P1", "failing", "Disruption"),
         ("P2", "degraded", "Degraded performance"),
     ],
 )

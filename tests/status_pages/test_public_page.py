@@ -64,7 +64,7 @@ def test_page_shows_only_public_updates(client, open_status_page, incident, ian)
     assert incident.title not in initial_html
     post_update(incident, by=ian, audience="public", text="Links may not open.", next_update_minutes=15)
     html = client.get(PAGE).content.decode()
-    for text in ("Partial outage: The portal", "Links may not open.", incident.title, "<strong>By "):
+    for text in ("Disruption: The portal", "Links may not open.", incident.title, "<strong>By "):
         assert text in html
     for secret in ("canary", ian.name):
         assert secret not in html
@@ -211,7 +211,7 @@ def test_open_page_refreshes_within_a_minute(open_status_page, incident, ian, se
         expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile(UNCONFIRMED_TEXT))
         post_update(incident, by=ian, audience="public", text="Links may not open.")
         reader.clock.fast_forward("01:00")
-        expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile("Partial outage: The portal"))
+        expect(reader.get_by_role("heading", level=1)).to_have_text(re.compile("Disruption: The portal"))
         expect(reader.get_by_text("Links may not open.")).to_be_visible()
 
 

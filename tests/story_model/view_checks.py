@@ -220,16 +220,6 @@ def check_incident_state(world: World, views: Views) -> None:
 
 
 @view_check
-def check_displayed_impact(world: World, views: Views) -> None:
-    """No story states an impact, so the status is at least as bad as the error rate that the same page reports."""
-    for name, text in views.external.items():
-        if "Almost all of our checks are failing" in text:
-            assert "Major outage ·" in text, f"The {name} understates a total outage: {text}"
-        elif re.search(r"About \d+ in \d+ of our checks (is|are) failing", text):
-            assert re.search("(Partial|Major) outage ·", text), f"The {name} understates an outage: {text}"
-
-
-@view_check
 def check_history(world: World, views: Views) -> None:
     facts = {}
     for run in views.runs:

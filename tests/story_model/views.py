@@ -124,8 +124,7 @@ def read_incident_page(page: Element) -> View:
 
 
 def read_resolved_incident_page(page: Element) -> View:
-    panel = page.find(id="state-panel")
-    return View(suspect=_search(f"({VERSION})", page.find(id="cause").text), observed=_read_part(panel, "observed"))
+    return View(suspect=_search(f"({VERSION})", page.find(id="cause").text))
 
 
 def read_proposal_form(page: Element) -> View:

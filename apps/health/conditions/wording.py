@@ -46,7 +46,7 @@ def _describe_edge_failure(condition: Condition, is_current: bool) -> str:
 
 def _describe_process(condition: Condition, is_current: bool) -> str:
     is_crashing = is_current and ProcessFigures.from_condition(condition).is_crashing
-    return f"`{condition.subject}` {'is crashing' if is_crashing else 'crashed'}."
+    return f"`{condition.subject}` {'is' if is_crashing else 'was'} crashing."
 
 
 # These kinds can stay open without being seen, so their templates also have a past tense.

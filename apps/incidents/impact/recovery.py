@@ -156,7 +156,7 @@ class _Evidence:
 
     def record(self) -> None:
         row, recovered_at = self.row, self.row.recovery_time
-        incident, environment, name = row.incident, row.environment, str(row.environment)
+        incident, environment, details = row.incident, row.environment, {"environment": str(row.environment)}
         onset: datetime | None
         if started_at := self._find_new_failure():
             new_failures.record(row, started_at)
@@ -169,15 +169,14 @@ class _Evidence:
         if onset:
             row.set_recovery(onset, None, has_breach=has_breach)
             if recovered_at:
-                details = {"environment": name}
                 record_event(events.RELAPSED, environment, details, by=SYSTEM, incident=incident, occurred_at=onset)
                 new_failures.record_relapse(row, onset, recovered_at)
-        elif recovered_at := self._find_recovery():
+        elif ended_at := self._find_recovery():
             if self._is_unmeasured():
                 withdraw(row)  # so that a user confirms the recovery
             else:
-                row.set_recovery(row.affected_since, recovered_at, has_breach=row.has_breach)
-                record_event(events.RECOVERED, environment, by=SYSTEM, incident=incident, environment=name)
+                row.set_recovery(row.affected_since, ended_at, has_breach=row.has_breach)
+                record_event(events.RECOVERED, environment, details, by=SYSTEM, incident=incident, occurred_at=ended_at)
 
     @property
     def _is_failing(self) -> bool:

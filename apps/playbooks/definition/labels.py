@@ -57,7 +57,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "best_for": ("Best for", ""),
     "losses": ("Data loss", "Approvers must accept each item."),
     "targets": ("Targets", ""),
-    "notice_minutes": ("Time to detect (minutes)", ""),
+    "notice_minutes": ("Time to declare (minutes)", ""),
     "decide_minutes": ("Time to decide (minutes)", ""),
     "recover_minutes": ("Rollback duration (minutes)", ""),
     "close_minutes": ("Time to close (minutes)", ""),

@@ -86,12 +86,12 @@ def _report_failed_read(database: Database, message: str, url: str) -> CheckResu
     connection = database.connection
     result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
     if not database.hosted_name:
-        instruction = f"Restore access to the database through “{connection.name}”."
+        instruction = f"Check the database and the connection “{connection.name}”."
         return replace(result, fix=Fix(instruction, url, FixAction.VIEW_DETAILS))
     if connection.runner and not connection.runner.is_available:
         return result
     # The hosting connection still works, so this is a problem of its own. The runner's error names the remedy.
-    fix = Fix(f"Restore the runner's access to “{database.name}”. {database.error}", url, FixAction.READ_SCHEMA)
+    fix = Fix(f"“{database.name}”: {database.error}", url, FixAction.READ_SCHEMA)
     return CheckResult(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, f"schema_unreadable:{connection.pk}", fix)
 
 

@@ -110,7 +110,7 @@ def _iter_period_changes(period: LivePeriod, earlier: Sequence[LivePeriod]) -> I
     deployment, at = period.deployment, period.started_at
     version, previous = deployment.version, earlier[-1].deployment if earlier else None
     if any(row.deployment_id == deployment.pk for row in earlier):
-        yield Change(ChangeKind.CODE, at, f"{version} went live again.", restored_deployment_id=deployment.pk)
+        yield Change(ChangeKind.CODE, at, f"{version} was reported live again.", restored_deployment_id=deployment.pk)
         return
     is_new_build = previous is None or not has_same_build(previous, deployment)
     names = deployment.changed_variables
@@ -118,7 +118,7 @@ def _iter_period_changes(period: LivePeriod, earlier: Sequence[LivePeriod]) -> I
     if deployment.already_live_at:
         yield Change(ChangeKind.CODE, deployment.already_live_at, f"{version} was already live when monitoring began.")
     elif is_new_build or (previous and previous.version != version):
-        yield Change(ChangeKind.CODE, at, f"{version} went live.")
+        yield Change(ChangeKind.CODE, at, f"{version} was reported live.")
     elif not is_reconfigured:
         yield Change(ChangeKind.CODE, at, f"{version} was deployed again.")
     if is_reconfigured:

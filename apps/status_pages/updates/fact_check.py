@@ -14,7 +14,6 @@ from apps.health.samples import exceeds_threshold, get_readings
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import get_environments
 from apps.incidents.models import Incident
-from apps.incidents.page import format_error_rate
 from apps.incidents.states import IncidentState
 from apps.rollbacks.incident_progress import forecast_recovery
 from apps.rollbacks.models import Rollback
@@ -66,7 +65,7 @@ class IncidentFacts:
 
     now: datetime
     is_rolling_back: bool = False
-    error_rate_text: str = ""  # from the synthetic check; empty unless above the threshold
+    has_failing_checks: bool = False
     losses: Sequence[str] = ()
     healthy_at: datetime | None = None
     has_invalid_certificate: bool = False
@@ -80,10 +79,8 @@ def iter_contradictions(text: str, facts: IncidentFacts) -> Iterator[str]:
         yield f"“{no_loss_claim.group()}” conflicts with recorded data loss: {first_loss}."
 
     resolved_claim = RESOLVED_CLAIM_RE.search(CONDITION_RE.sub("", text))
-    is_error_rate_high = bool(facts.error_rate_text)  # set only while the rate exceeds its threshold
-    is_ongoing = is_error_rate_high or facts.is_rolling_back
-    if resolved_claim and is_ongoing:
-        reason = facts.error_rate_text or "a rollback is still in progress"
+    if resolved_claim and (facts.has_failing_checks or facts.is_rolling_back):
+        reason = "recent checks found errors" if facts.has_failing_checks else "a rollback is still in progress"
         yield f"“{resolved_claim.group()}” is premature: {reason}."
     elif facts.has_invalid_certificate and (claim := resolved_claim or RECOVERED_CLAIM_RE.search(text)):
         yield f"“{claim.group()}” is premature: visitors get a certificate error."
@@ -105,19 +102,17 @@ def find_placeholders(text: str) -> list[str]:
 def collect_facts(incident: Incident) -> IncidentFacts:
     """Collect the facts that an update is checked against: error rate, data loss and recovery forecast."""
     now = timezone.now()
-    failing_percents = []
-    has_invalid_certificate = False
+    has_failing_checks = has_invalid_certificate = False
     for environment in get_environments(incident):
         readings = get_readings(environment, now=now)
         has_invalid_certificate |= readings.has_invalid_certificate and not readings.stale
-        if exceeds_threshold(readings, environment.error_threshold_percent):
-            failing_percents.append(readings.error_percent or 0)
+        has_failing_checks |= exceeds_threshold(readings, environment.error_threshold_percent)
 
     is_rolling_back = incident.state == IncidentState.ROLLING_BACK
     return IncidentFacts(
         now=now,
         is_rolling_back=is_rolling_back,
-        error_rate_text=format_error_rate(max(failing_percents, default=None)),
+        has_failing_checks=has_failing_checks,
         losses=list_data_losses(incident),
         healthy_at=forecast_recovery(incident) if is_rolling_back else None,
         has_invalid_certificate=has_invalid_certificate,

@@ -32,11 +32,10 @@ from apps.incidents.impact import (
     list_visible_periods,
 )
 from apps.incidents.models import Incident
-from apps.incidents.page import format_error_rate
 from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
-from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STAGES
+from apps.status_pages.status_labels import ENDED_WHILE_FAILING, FAILED_CHECKS, PARTS, STAGES
 from apps.status_pages.updates.instructions import Notices, collect_notices, get_instructing_updates
 from apps.status_pages.updates.measured_impact import WORST_FIRST, apply_error_rates
 from apps.status_pages.updates.milestones import (
@@ -77,7 +76,7 @@ class ServiceImpact:
     segments: list[ImpactSegment]
     start: datetime
     end: datetime
-    error_percent: float | None  # set while the synthetic checks exceed their threshold
+    is_failing: bool  # the synthetic checks exceed their threshold
 
     @property
     def bar_states(self) -> list[str]:
@@ -172,10 +171,9 @@ class IncidentStatus:
 
     @property
     def impact_text(self) -> str:
-        """The highest error rate as a sentence, which names its service if several are affected."""
-        worst = max(self.impacts, key=lambda impact: impact.error_percent or 0)
-        text = format_error_rate(worst.error_percent)
-        return f"{text} ({worst.name})" if text and len(self.impacts) > 1 else text
+        """Says that checks have failed, and where if several services are affected."""
+        names = ", ".join(impact.name for impact in self.impacts if impact.is_failing)
+        return names and (f"{FAILED_CHECKS} ({names})" if len(self.impacts) > 1 else FAILED_CHECKS)
 
     @property
     def title(self) -> str:
@@ -383,7 +381,7 @@ def _list_impacts(
     bar_start = periods[0].since if periods else incident.started_at
     bar_end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now
     impacts = []
-    for status, state, error_percent in apply_error_rates(statuses, failure_rates):
+    for status, state, is_failing in apply_error_rates(statuses, failure_rates):
         service = status.environment.service
         is_service_name_unambiguous = environment_counts[service.pk] == 1 and status.environment.is_production
         name = service.name if is_service_name_unambiguous else str(status.environment)
@@ -394,7 +392,7 @@ def _list_impacts(
         ]
         segments = _build_segments(status, periods, now)
         impacts.append(
-            ServiceImpact(status.environment.pk, name, components, state, segments, bar_start, bar_end, error_percent)
+            ServiceImpact(status.environment.pk, name, components, state, segments, bar_start, bar_end, is_failing)
         )
     return impacts
 

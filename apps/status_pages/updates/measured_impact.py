@@ -17,11 +17,11 @@ WORST_FIRST = ("major_outage", "partial_outage", "degraded", "recovering", "main
 
 
 class DisplayedStatus(NamedTuple):
-    """An affected environment's state on status pages, and the error rate to report with it, if any."""
+    """An affected environment's state on status pages, and whether to report that its checks fail."""
 
     status: EnvironmentStatus
     state: str
-    error_percent: float | None = None
+    is_failing: bool = False
 
     @property
     def environment_id(self) -> UUID:
@@ -45,7 +45,7 @@ def apply_error_rates(
             state = min(state, measured.value, key=WORST_FIRST.index)
         # A replaced release's rate keeps the state raised, because no improvement has been measured. It is not
         # reported, because it says nothing about the live release.
-        displayed.append(DisplayedStatus(status, state, None if rate.is_replaced else rate.percent))
+        displayed.append(DisplayedStatus(status, state, is_failing=not rate.is_replaced))
     return displayed
 
 
