@@ -43,4 +43,6 @@ def select_worsened(outcome: RunOutcome, conditions: list[Condition]) -> list[Co
     """
     worse = [row for row in outcome.worse_paths if not row.after.has_broken_asset]
     paths = {row.path for row in worse if not row.before.is_failing} or {row.path for row in worse}
-    return [row for row in conditions if row.kind == ConditionKind.CHECKS and row.subject in paths] or conditions
+    checks = [row for row in conditions if row.kind == ConditionKind.CHECKS and row.subject in paths]
+    # The replaced release's verdict ends when the target goes live, which says nothing about the paths.
+    return checks or [row for row in conditions if not paths or row.is_open or row.has_recovered]

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from django.db import models
-from django.db.models import Exists, Func, OuterRef, Q, Value
+from django.db.models import Exists, F, Func, OuterRef, Q, Value
 from django.db.models.functions import Coalesce
 from django.urls import reverse
 from django.utils import timezone
@@ -314,7 +314,12 @@ class Rollback(OrganisationRow):
         if outcome is None or outcome.has_ended or environment.archived_at or not self.is_target_in_place:
             return False
         assert environment.live_since is not None
-        return environment.live_since <= self._assessed_at or not self.has_successor
+        if environment.live_since <= self._assessed_at:
+            return True
+        # A crashing target can be recorded as live long after the switch. That replaces nothing.
+        later_runs = environment.rollbacks.filter(first_call_at__lte=environment.live_since)
+        has_switched = Q(target=self.target_id) | (Q(state=RollbackState.SUCCEEDED) & ~Q(target=F("previous")))
+        return not later_runs.filter(has_switched, approved_at__gt=self.approved_at).exists()
 
     @property
     def _assessed_at(self) -> datetime:

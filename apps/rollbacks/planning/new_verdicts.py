@@ -16,7 +16,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 
-REPROPOSAL_ADVICE = "Propose a new rollback with another target, or with a reason for using this one."
+REPROPOSAL_ADVICE = "Propose a new run if one is still needed."
 CAUSE_FINDING_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.INCIDENT_CAUSE}"
 # A verdict takes precedence over every other status of a deployment, except that it is unconfirmed.
 POSSIBLE_VERDICT_STATUSES = frozenset({TargetStatus.ROLLED_BACK, TargetStatus.KNOWN_BAD, TargetStatus.UNCONFIRMED})
@@ -52,7 +52,7 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
             outcome = "marked as known bad" if KNOWN_BAD in verdict_kinds else "rolled back"
             descriptions[run.pk] = f"The target release of {run.reference} was {outcome} after planning."
         if run.undoes_id and not Rollback.objects.get(pk=run.undoes_id).is_still_worse:
-            descriptions[run.pk] = f"{run.reference} is no longer needed: the service has recovered or was deployed."
+            descriptions[run.pk] = f"What {run.reference} would undo has ended or been replaced."
     return descriptions
 
 
