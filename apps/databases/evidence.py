@@ -28,6 +28,7 @@ from apps.databases.models import (
 from apps.databases.snapshots import parse_change
 from apps.databases.sources import filter_bindings, get_database_key, get_engines, list_catalogue_providers
 from apps.deployments.models import Deployment
+from apps.health.models import Condition, ConditionKind
 from apps.providers.models import Connection
 from apps.releases.identity import has_same_code
 from rollback_portal.runner.protocol import DatabaseEngine
@@ -331,7 +332,9 @@ def _compare_baseline(
             key, message = applied.repair.key, describe_reset(applied.repair)
             changes = [change for change in changes if change.key != key or not change.history_repair]
             changes.append(SchemaChange(key, "migration_history_reset", Severity.MAY_BREAK, message, (key,)))
-    if is_live:  # a migration history matters only when the code starts
+    # A migration history matters only when the code starts, which a crashing release keeps doing.
+    crashes = Condition.objects.filter(environment=baseline.environment_id, kind=ConditionKind.PROCESS, until=None)
+    if is_live and changes and not crashes.exists():
         changes = [change for change in changes if not change.key.startswith(HISTORY_KEY_PREFIX)]
     is_repaired = any(applied.target_snapshot_ids.intersection(snapshot_ids) for applied in repairs)
     has_all_comparisons = all(snapshot_id in changes_by_snapshot for snapshot_id in snapshot_ids)

@@ -10,6 +10,7 @@ from django.utils import timezone
 from apps.databases import reading
 from apps.databases.models import SchemaBaseline
 from apps.deployments.events import VERIFIED
+from apps.health.conditions import Sighting, record_conditions
 from apps.incidents.lifecycle import declare
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
@@ -20,7 +21,7 @@ from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import list_planned_risks
-from apps.rollbacks.planning import assess_target, load_plan
+from apps.rollbacks.planning import assess_live_release, assess_target, load_plan
 from apps.rollbacks.planning.cautions import Concern
 from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle
 from apps.rollbacks.planning.undo import drop_own_schema_changes
@@ -234,3 +235,20 @@ def test_undo_does_not_warn_of_the_start_up_migration_of_its_own_target(scenario
 
     DeploymentFactory(environment=scenario.environment, version="v3", hours_ago=0)
     assert not drop_own_schema_changes(verdict, run).is_satisfied
+
+
+def test_undo_knows_the_schema_that_its_failing_target_ran_on(scenario, project):
+    SchemaBaseline.objects.filter(live_period__ended_at=None).update(status="unhealthy")
+    run = roll_back(scenario, ONLY_HOSTING)
+    verdict = assess_target(run.previous, run.target)
+    assert verdict.unknown_reason
+    assert not drop_own_schema_changes(verdict, run).unknown_reason
+
+
+def test_migration_history_stays_a_risk_while_the_live_release_crashes(scenario, project):
+    live = roll_back(scenario, ONLY_HOSTING).target
+    assert not assess_live_release(live).breaking_changes
+
+    crash = Sighting("web-1", timezone.now(), {"restarts": 3, "is_crashing": True})
+    record_conditions(scenario.environment, "process", [crash], timezone.now())
+    assert [row.is_about_history for row in assess_live_release(live).breaking_changes] == [True]

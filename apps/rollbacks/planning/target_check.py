@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, timedelta
 
-from django.db.models import F, Q
+from django.db.models import Exists, F, OuterRef, Q
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -253,7 +253,12 @@ def _describe_last_failure(target: Deployment) -> str:
         is_unavailable |= Q(figures__contains={"status": status})
     # A switch often stops the old release before the host reports the new one.
     is_replacement = is_unavailable & Q(since__gt=F("live_period__ended_at") - MAX_START_UP_DURATION)
-    own = conditions.filter(since__gte=F("live_period__started_at"))
+    switches = Rollback.objects.filter(
+        environment=target.environment_id,
+        first_call_at__range=(OuterRef("live_period__started_at"), OuterRef("since")),
+        previous=target,
+    ).exclude(target=target)
+    own = conditions.filter(~Exists(switches), since__gte=F("live_period__started_at"))
     condition = own.exclude(pk__in=conditions.filter(is_replacement).values("pk")).order_by("-since").first()
     if condition is None:
         return ""

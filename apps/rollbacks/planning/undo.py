@@ -13,6 +13,7 @@ from django.db.models.functions import Coalesce
 
 from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
+from apps.databases.evidence import Gap
 from apps.deployments.events import MARKED_GOOD, VERIFIED
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.duplicates import get_survivor
@@ -123,7 +124,11 @@ def drop_own_schema_changes(verdict: SchemaVerdict, run: Rollback) -> SchemaVerd
         return verdict
     known = {(change["object"], change["code"]) for change in planned.get("changes", [])}
     changes = tuple(row for row in verdict.changes if (row.change.key, row.change.code) not in known)
-    return replace(verdict, evidence=replace(verdict.evidence, changes=changes))
+    evidence = replace(verdict.evidence, changes=changes)
+    if evidence.gap is Gap.LATE_BASELINE:  # it ran on that snapshot's schema, and no later release can have made it
+        evidence = replace(evidence, gap=Gap.UNREADABLE if any(row.is_unknown for row in changes) else None)
+        verdict = replace(verdict, unknown_reason=evidence.describe_gap(verdict.target))
+    return replace(verdict, evidence=evidence)
 
 
 def find_worse_run(environment: Environment) -> Rollback | None:
