@@ -71,7 +71,7 @@ def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse
 
 @require_GET
 def roll_forward(request: Request, environment: UUID) -> HttpResponse:
-    """Redirect to the proposal form for a roll-forward, under an open incident or else that of the last rollback.
+    """Redirect to the proposal form for a roll-forward, under an open incident or that of a rollback in effect.
 
     Without an incident in its URL, the form selects an open one or declares one, as it does for a rollback.
     """
@@ -80,7 +80,7 @@ def roll_forward(request: Request, environment: UUID) -> HttpResponse:
     query = {"kind": "forward", "environment": str(environment)}
     if last_rollback := Rollback.objects.backward().filter(environment=environment).order_by("-proposed_at").first():
         incident = get_survivor(last_rollback.incident)
-        is_current = incident.resolved_at is None or not open_incidents.exists()
+        is_current = incident.resolved_at is None or (last_rollback.is_target_in_place and not open_incidents.exists())
         if is_current and incidents.filter(pk=incident.pk).exists():
             query = {"incident": str(incident.pk), **query}
     return redirect(reverse("rollbacks:new", query=query))

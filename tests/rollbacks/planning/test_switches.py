@@ -8,7 +8,8 @@ from django.urls import reverse
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, RunPurpose
 from apps.incidents import lifecycle as incidents
-from apps.releases.tracking import record_went_live
+from apps.incidents.models import Incident
+from apps.releases.tracking import poll_host_now, record_went_live
 from apps.rollbacks import proposals
 from apps.rollbacks.advice.dry_run import simulate_playbook
 from apps.rollbacks.groups import proposals as groups
@@ -24,7 +25,7 @@ from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
-from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
 from tests.rollbacks.support.code_connections import connect_providers
 from tests.rollbacks.support.outcomes import DOWN, HEALTHY, assess_at, make_worse, store_rounds
@@ -271,12 +272,22 @@ def test_rollback_made_by_a_roll_forward_playbook_can_be_undone(scenario):
 
 
 def test_roll_forward_opens_under_the_open_incident_or_else_the_last_rollbacks(scenario):
-    scenario.propose(ONLY_HOSTING)
-    incidents.resolve(scenario.incident, by=scenario.rae)
+    scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    incidents.resolve(Incident.objects.get(), by=scenario.rae)
     client, url = sign_in(scenario.rae), reverse("rollbacks:roll_forward", args=[scenario.environment.pk])
     assert client.get(url, follow=True).context["incident"] == scenario.incident
     present = IncidentFactory(environment=scenario.environment)
     assert client.get(url, follow=True).context["incident"] == present
+
+
+def test_roll_forward_is_not_filed_under_a_resolved_incident_after_another_release(scenario):
+    scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    incidents.resolve(Incident.objects.get(), by=scenario.rae)
+    deploy_externally(scenario, "v2.29.1")
+    assert poll_host_now(scenario.environment).live.version == "v2.29.1"
+    response = sign_in(scenario.rae).get(reverse("rollbacks:roll_forward", args=[scenario.environment.pk]), follow=True)
+    assert response.status_code == 200
+    assert scenario.incident.title not in response.text
 
 
 def test_coordinated_rollback_plans_each_member_for_the_release_that_it_sends(fleet):
