@@ -112,7 +112,7 @@ SMOKE_TEST_FINISHED = register_event_kind(
 )
 RELEASES_GATED = register_event_kind(
     "environment.held",
-    "{service} {environment} was rolled back to {version}.",
+    "{service} {environment} was returned to {version}.",
 )
 PINNED = register_event_kind(
     "environment.pinned",

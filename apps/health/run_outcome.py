@@ -20,7 +20,6 @@ from apps.health.path_types import UNAVAILABLE_STATUSES, PathState
 from apps.health.signals import format_percent
 from apps.health.statistics import EARLY_ERROR_CRITERIA, ErrorCounts, Trend, compute_difference_p, find_error_trend
 from rollback_portal.stored_json import parse_stored
-from rollback_portal.text import join_names
 
 MIN_DOWN_PERCENT = 50
 
@@ -208,17 +207,14 @@ class RunOutcome:
 
     @property
     def figures(self) -> str:
-        """Each figure that was at fault, before and after the run, or "" if none was measured at both times."""
+        """Each figure that was at fault, before and after the run. The error rate needs every path at both times."""
         sentences = [row.describe() for row in self.regressions]
-        measured = [
-            row for row in self.paths if all(side.is_passing or side.is_failing for side in (row.before, row.after))
-        ]
-        if any(row.before.is_failing or row.after.is_failing for row in measured):
-            before = format_percent(mean(row.before.impact_percent for row in measured))
-            after = format_percent(mean(row.after.impact_percent for row in measured))
-            is_complete = len(measured) == sum(bool(row.path) for row in self.paths)
-            location = "" if is_complete else f" on {join_names(row.path or 'the public URL' for row in measured)}"
-            sentences.insert(0, f"Errors{location}: {before} → {after}.")
+        paths = [row for row in self.paths if row.path] or self.paths
+        readings = [reading for row in paths for reading in (row.before, row.after)]
+        if all(row.is_passing or row.is_failing for row in readings) and any(row.is_failing for row in readings):
+            before = format_percent(mean(row.before.impact_percent for row in paths))
+            after = format_percent(mean(row.after.impact_percent for row in paths))
+            sentences.insert(0, f"Errors: {before} → {after}.")
         return " ".join(sentences)
 
     @property

@@ -107,8 +107,8 @@ def _get_ci_commit(version: str) -> str | None:
 
 def format_verdict(verdict: GateVerdict) -> str:
     """Format the gate's verdict with all its reasons."""
-    verb = "can" if verdict["pass"] else "cannot"
-    lines = [f"{verdict['version']} of {verdict['service']} {verb} be deployed to {verdict['environment']}."]
+    verb = "passes the deploy gate for" if verdict["pass"] else "cannot be deployed to"
+    lines = [f"{verdict['version']} of {verdict['service']} {verb} {verdict['environment']}."]
     lines += [f"- {reason}" for reason in verdict["reasons"]]
     return sanitise("\n".join(lines))
 

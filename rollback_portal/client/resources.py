@@ -218,6 +218,7 @@ class Rollback(Approvable):
     outdated: bool
     reference: str
     kind: str
+    undoes: str | None
     reason: str
     pause_requested: bool
     incident: str

@@ -189,7 +189,7 @@ def _is_about_target(finding: Finding) -> bool:
 
 
 def format_title(rollback: Rollback) -> str:
-    verb = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
+    verb = "Roll forward" if rollback["kind"] == "forward" else "Return" if rollback.get("undoes") else "Roll back"
     service_name = rollback["service_name"]
     location = f"{service_name} {rollback['environment']}"
     if effects := format_effects(rollback):

@@ -83,7 +83,7 @@ def test_gate_respects_freeze_and_register_is_idempotent(scenario: Any, run_cli:
     # run_cli() returns (exit code, stdout, stderr).
     assert run_cli(scenario.rae, "gate", "v2.32.0")[:2] == (
         command_line.EXIT_OK,
-        "v2.32.0 of portal can be deployed to production.\n",
+        "v2.32.0 of portal passes the deploy gate for production.\n",
     )
     register = ("register", "v2.32.0", "--reference", "dpl_9", "--environment", "production")
     for _ in range(2):

@@ -253,8 +253,17 @@ def test_open_run_comes_first_except_the_one_that_made_things_worse(story):
     Rollback.objects.update(state="needs_operator", finished_at=None)
     assert read_title(story) == f"Open {run.reference}"
 
-    Rollback.objects.update(stored_outcome=WORSE)
-    assert read_report(story).next_step.evidence.text == f"{run.reference} made things worse."
+    Rollback.objects.update(stored_outcome=WORSE | {"assessed_after_seconds": 70})
+    evidence = read_report(story).next_step.evidence
+    assert evidence.text == f"{run.reference} made things worse."
+    assert evidence.at == Rollback.objects.get().approved_at + timedelta(seconds=70)
+
+
+@pytest.mark.parametrize(("status", "delay_seconds"), [(None, 0), (502, 200)])
+def test_failure_is_dated_by_its_latest_status_only_if_that_is_stated(story, status, delay_seconds):
+    open_condition(story.environment, "checks", status=status, status_delay_seconds=200)
+    [observation] = read_report(story).observed
+    assert observation.at == Condition.objects.get().since + timedelta(seconds=delay_seconds)
 
 
 def test_undo_claims_no_fault_in_a_release_that_never_failed(story):

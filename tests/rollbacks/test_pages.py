@@ -104,7 +104,7 @@ def test_run_timeline_is_short_and_shows_key_events(scenario: Scenario, pending_
         "Cleo approved",
         "Step 2 completed",
         "Succeeded: Roll back portal",
-        "was rolled back to v2.30.4",
+        "was returned to v2.30.4",
     ):
         assert expected_text in timeline_text
     assert "sending request to" not in timeline_text

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
+from http import HTTPStatus
 
 from apps.deployments.models import Deployment, RunPurpose
 from apps.health.conditions import CheckFigures, SmokeTestFigures, TriggerFigures, describe_condition, is_current
@@ -42,7 +43,8 @@ def observe(condition: Condition, state: State) -> Observation:
     if condition.kind == ConditionKind.CHECKS:
         figures = CheckFigures.from_condition(condition)
         is_fresh = is_fresh and not figures.has_passed_since
-        since += timedelta(seconds=figures.status_delay_seconds)
+        if (figures.status or 0) >= HTTPStatus.BAD_REQUEST:  # the text names it, and it can be newer than the failure
+            since += timedelta(seconds=figures.status_delay_seconds)
     at = since if is_fresh else condition.last_seen_at
     text = describe_condition(condition, is_current=is_fresh)
     is_ongoing = is_fresh and condition.kind not in EVENT_KINDS
@@ -68,7 +70,9 @@ def _undo_worse_run(state: State) -> NextStep | None:
     run = _find_worse_run(state)
     if run is None:
         return None
-    evidence = Observation(_get_run_time(run), f"{run.reference} made things worse.")
+    assert run.outcome is not None
+    at = adjust_time(run.approved_at or run.proposed_at) + timedelta(seconds=run.outcome.assessed_after_seconds or 0)
+    evidence = Observation(at, f"{run.reference} made things worse.")
     if can_undo(run):
         return NextStep(Rule.WORSE_RUN, Advice.UNDO, f"Undo {run.reference}", evidence, run.pk)
     return NextStep(Rule.WORSE_RUN, Advice.REVIEW_WORSE_OUTCOME, f"Review {run.reference}", evidence, run.pk)
@@ -185,7 +189,7 @@ def _finish_recovery(state: State) -> NextStep | None:
     if run.pk not in state.recovered_run_ids and not (run.outcome and run.outcome.has_recovered):
         return None
     if any(row.incident == get_survivor(run.incident) for row in state.incidents):
-        evidence = Observation(_get_run_time(run), f"The failure ended after {run.reference}.")
+        evidence = Observation(_get_run_time(run), f"{run.reference} completed. The failure has ended.")
         return NextStep(Rule.RECOVERED, Advice.RESOLVE, "Resolve the incident", evidence, run.pk)
     replaced = run.previous
     if state.incidents or replaced is None or replaced.has_same_release(run.target):

@@ -24,7 +24,7 @@ SENTENCES = {  # in display order
     Effect.FAILS: "After the rollback, {subject} fails.",
     Effect.REPLACES: "{subject} replaces the rollback.",
     Effect.HELD: "{subject} does not change the live release.",
-    Effect.KEEPS: "{subject} keeps the rollback.",
+    Effect.KEEPS: "{subject} does not change the live code.",
     Effect.UNKNOWN: "The effect of {subject} is unknown.",
 }
 

@@ -32,7 +32,7 @@ def build_schema_notice(
         return SchemaNotice(title, f"{conflict.risk.message} {conflict.alternative.note}")
     if not preview.assessment.has_unhandled_schema_risk:
         return None
-    title = f"{preview.target.version} does not fit the database."
+    title = f"{preview.target.version} may not fit the database."
     if recommended is None and not has_newer_release(environment):
         return SchemaNotice(title, conflict.advice)
     if recommended is None:

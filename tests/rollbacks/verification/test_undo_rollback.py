@@ -1,10 +1,12 @@
 """A rollback that made things worse: what people are told, and how they undo it."""
 
+from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
 
 import pytest
 import time_machine
+from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
@@ -18,6 +20,7 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.health.models import ProbeRound
+from apps.health.run_outcome import PathReading
 from apps.health.samples import Readings
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.recovery import get_recovery, record_health
@@ -54,6 +57,7 @@ from tests.incidents.support.recoveries import get_row
 from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
+from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, make_worse, store_rounds
 from tests.rollbacks.support.shared_resources import (
     assert_refused,
@@ -290,6 +294,58 @@ def test_team_of_one_undoes_a_stopped_run_and_can_deploy_the_fix(scenario, run_c
     assert get_active_pin(poll_host_now(run.environment)).is_enforced_by_provider is False
     assert passes_gate(run, "v2.32.0")
     assert not passes_gate(run, "v2.31.0")
+
+
+@pytest.mark.core
+def test_queued_undo_starts_if_the_target_was_recorded_as_live_after_the_verdict(scenario):
+    solo = make_team_of_one(scenario)
+    run = solo.run(solo.start(solo.propose(ONLY_HOSTING + FAILING_CHECK)))
+    store_rounds(run, -120, 0, {"/": 500})
+    store_rounds(run, 20, 90, {"/": 503})
+    outcome = assess_at(run, 90).stored_outcome
+    Rollback.objects.update(stored_outcome=outcome | {"assessed_after_seconds": 0})
+    assert poll_host_now(run.environment).live_since > run.approved_at
+
+    undo = solo.start(propose_undo(run, solo.rae))
+
+    assert undo.state == "queued"
+    assert solo.run(run).state == "cancelled"
+    assert solo.run(undo).state == "succeeded"
+    assert run_lines(serialize_rollback(Rollback.objects.get(pk=undo.pk)))[0].startswith("RB-2  Return portal")
+
+
+def test_end_of_the_replaced_releases_verdict_is_no_recovery(run):
+    run = make_worse(run)
+    run.environment.conditions.update(kind="verification", until=F("last_seen_at"), figures={"ending": "removed"})
+    assert Rollback.objects.get(pk=run.pk).is_still_worse
+
+
+def test_undo_does_not_blame_its_target_for_a_crash_during_the_rollback(scenario, run):
+    run = make_worse(run)
+    period = run.previous.live_periods.latest("started_at")
+    crash = run.environment.conditions.create(
+        organisation=run.organisation,
+        kind="process",
+        subject="web-1",
+        live_period=period,
+        since=run.first_call_at,
+        last_seen_at=run.first_call_at,
+        figures={"restarts": 3, "is_crashing": True},
+    )
+
+    def is_blamed():
+        findings = proposals.prepare_undo(run, by=scenario.rae).draft.findings
+        return any("web-1" in row["text"] for row in findings if row.get("code") == "target_was_failing")
+
+    assert not is_blamed()
+    run.environment.conditions.filter(pk=crash.pk).update(since=run.approved_at)
+    assert is_blamed()
+
+
+def test_error_rate_is_omitted_unless_every_path_was_measured(run):
+    outcome = make_worse(run).outcome
+    first, second = outcome.paths
+    assert replace(outcome, paths=(replace(first, after=PathReading()), second)).figures == ""
 
 
 def test_target_that_made_things_worse_is_not_suggested_until_it_is_marked_good(scenario, run):

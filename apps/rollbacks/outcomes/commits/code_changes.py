@@ -20,7 +20,7 @@ from rollback_portal.text import pluralise
 DIRECTION_VERBS = {"removed": "removes", "added": "adds"}
 STATUS_MESSAGES = {
     ComparisonStatus.LOADING: "Loading the commits from the repository.",
-    ComparisonStatus.SAME_COMMIT: "No code changes: both releases were built from the same commit.",
+    ComparisonStatus.SAME_COMMIT: "No code changes.",
     ComparisonStatus.NO_REPOSITORY: "No repository is connected to this environment, so the commits are not listed.",
     ComparisonStatus.NOT_FETCHED: "The commits were not fetched for this run.",
 }
