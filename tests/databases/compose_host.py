@@ -122,8 +122,9 @@ class ComposeHost:
                 assert self.reads_schema
                 return build_catalogue(self.contents[arguments["point"]])
             case RecoveryOperation.KEEP_POINTS:
-                kept = {"good_release": arguments["good_release"], "kept_points": arguments["points"]}
-                self.report = replace(self.report, **kept)
+                self.report = replace(
+                    self.report, good_release=arguments["good_release"], kept_points=arguments["points"]
+                )
             case RecoveryOperation.TAKE_POINT if self.failure == "capture":
                 return JobResult(JobStatus.REJECTED, "The disk is full.")
             case RecoveryOperation.TAKE_POINT:

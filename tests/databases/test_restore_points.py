@@ -14,13 +14,14 @@ from apps.databases.models import PointCatalogue, SchemaSource
 from apps.databases.restore_points import find_fitting_point
 from apps.deployments.models import Environment
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
+from apps.playbooks.library import get_definition
 from apps.readiness.checks import backup
 from apps.readiness.context import CheckContext
 from apps.rollbacks import proposals
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import data_loss
-from apps.rollbacks.planning import cache, restore_steps
+from apps.rollbacks.planning import cache, predict_automatic_refusal, restore_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.proposals.undo import withdraw_obsolete_undos
 from apps.timeline.audit_log import SYSTEM
@@ -83,6 +84,7 @@ def test_one_plan_restores_code_and_data_and_undo_swaps_back(team):
     assert run.title.startswith("Return Shop production to v1 and its database to ")
     assert (len(plan["losses"]), plan["confirm"], plan["schema"]["met"]) == (1, "shop", True)
     assert "schema_risk" not in plan
+    assert "sessions" in plan["avoided_schema_risk"]
     assert "Volumes and databases are not rolled back." not in plan["stays"]
     assert [row.get("code") for row in run.plan.findings].count(restore_steps.FINDING_CODE) == 2
     team.sync()
@@ -139,6 +141,17 @@ def test_next_step_is_the_same_for_every_reader_and_the_form_selects_nothing(tea
     runs = list(Rollback.objects.order_by("number"))
     assert [list_actions(run) for run in runs] == [["rollback"], ["restore_release"], ["restore_release"]]
     assert proposals.prepare_replan(runs[1], by=team.commander).draft.steps[0]["parameters"]["point"] == "p1"
+
+
+def test_restore_keeps_the_playbooks_other_steps_and_is_never_compensated(team):
+    team.break_production()
+    drain = '  - {name: Drain, use: hosting.drain_release, with: {deployment: "%s"}, on_failure: %s}\n'
+    steps = drain % ("{previous.reference}", "continue") + drain.replace("Drain", "Fail") % ("v1", "compensate")
+    team.publish(PLAYBOOK.replace("only-hosting", "compensating") + steps)
+    run = team.approve_and_run(team.propose(playbook="compensating"))
+    assert list_actions(run) == ["restore_release", "drain_release"]
+    assert (run.state, team.host.changes, team.host.tables) == ("failed", ["restore"], OLD_DATA)
+    assert list_actions(get_run(team.request_undo(run))) == ["restore_release"]
 
 
 def test_compatible_target_comes_before_a_restore(team):
@@ -242,6 +255,7 @@ def test_playbook_that_names_the_action_has_the_same_safeguards(team):
     assert "sessions" in load_plan(unfitting)["schema_risk"]
     assert team.vote(fitting, team.lead).json()["state"] == "awaiting_approval"
 
+    assert predict_automatic_refusal(get_definition(revision), team.environment, None, None)
     request = {"by": team.commander, "revision": revision, "target": team.get_release("v1"), "inputs": {}}
     for option in ("automatic", "is_unattended_drill"):
         with pytest.raises(ApplicationError) as error:

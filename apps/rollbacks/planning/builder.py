@@ -115,13 +115,10 @@ def build_draft(
     # Optional keys are omitted when empty, so that plans without them keep their hash.
     if risks := _collect_risks(steps):
         document["risks"] = risks
-    if assessment.schema_risk:
-        document["schema_risk"] = assessment.schema_risk
     if assessment.changes_production:
         # Postgres requires an approval for a production change, unless this names a rule that waives it.
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}
-    if outline.assesses_schema and (schema_verdict.has_evidence or proposal_input.untargeted_switches):
-        document["schema"] = schema_verdict.as_json()
+    _add_schema_sections(document, assessment)
     _add_playbook_sections(document, environment, outline, placeholder_values)
     findings += list_flag_warnings(document)
     return PlanDraft(
@@ -146,6 +143,16 @@ def _add_release(header: PlanHeader, proposal_input: ProposalInput, steps: list[
     if release and previous and proposal_input.purpose.is_backward and is_ahead_of(target, previous):
         header["goes_forward"] = True
     return gate_findings
+
+
+def _add_schema_sections(document: PlanDocument, assessment: RunAssessment) -> None:
+    outline, verdict = assessment.outline, assessment.schema_verdict
+    if assessment.schema_risk:
+        document["schema_risk"] = assessment.schema_risk
+    if verdict.restore_step and outline.schema_verdict.loss:
+        document["avoided_schema_risk"] = outline.schema_verdict.loss
+    if outline.assesses_schema and (verdict.has_evidence or assessment.proposal_input.untargeted_switches):
+        document["schema"] = verdict.as_json()
 
 
 def _add_playbook_sections(

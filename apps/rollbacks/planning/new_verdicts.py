@@ -52,7 +52,7 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
         if verdict_kinds and "chosen_because" not in load_plan(run):
             outcome = "marked as known bad" if KNOWN_BAD in verdict_kinds else "rolled back"
             descriptions[run.pk] = f"The target release of {run.reference} was {outcome} after planning."
-        if run.undoes_id and explain_obsolete_undo(Rollback.objects.get(pk=run.undoes_id)):
+        if run.undoes_id and explain_obsolete_undo(Rollback.objects.select_related("plan").get(pk=run.undoes_id)):
             descriptions[run.pk] = f"{run.reference} is no longer needed: the service has recovered or was deployed."
     return descriptions
 

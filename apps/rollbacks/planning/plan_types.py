@@ -325,6 +325,7 @@ class PlanDocument(PlanHeader):
     stays: list[str]  # what the plan does not revert
     risks: NotRequired[list[str]]  # those of all steps
     schema_risk: NotRequired[str]  # the entry of `losses` that warns of an incompatible schema
+    avoided_schema_risk: NotRequired[str]  # what `schema_risk` would be without the plan's restore point
     production: NotRequired[ProductionChange]
     schema: NotRequired[SchemaVerdictSpec]  # only with evidence, or for untargeted switches; see `get_plan_verdict`
     left_out: NotRequired[list[OmittedStepSpec]]

@@ -10,7 +10,7 @@ from apps.databases.models import PointCatalogue
 from apps.databases.restore_points import read_catalogues
 from apps.deployments.models import Environment
 from apps.providers.connections import load_config
-from apps.releases.targets import list_targets, select_proposal_target
+from apps.releases.targets import list_targets
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.plan_types import load_plan
@@ -47,9 +47,8 @@ def _sync(environment: Environment) -> None:
 def _get_good_release(environment: Environment) -> str:
     """Return the reference of the latest known-good release or, without one, of the default target."""
     targets = list_targets(environment, query_host=False)
-    target = next((target for target in targets if target.eligibility.is_known_good), None) or select_proposal_target(
-        targets
-    )
+    target = next((target for target in targets if target.eligibility.is_known_good), None)
+    target = target or choose_target(environment, candidates=targets).candidate
     return target.deployment.reference if target else ""
 
 

@@ -23,6 +23,7 @@ from rollback_portal.sdk.shared.restore_points import POINT, RESTORE_RELEASE, TA
 
 POLICY_NAME = "Restoring a point requires approval"
 FINDING_CODE = "restore_point"
+AUTOMATIC_REFUSAL = "The playbook restores the database, so a person must propose it."
 
 
 def add_point_steps(proposal_input: ProposalInput, definition: Definition, cache: PlanningCache) -> Definition:
@@ -84,7 +85,7 @@ def require_restorable(proposal_input: ProposalInput, definition: Definition) ->
     if not proposal_input.restore_database and not restores_release(definition):
         return
     if proposal_input.automatic or proposal_input.is_unattended_drill:
-        raise ApplicationError("The playbook restores the database, so a person must propose it.", code="needs_person")
+        raise ApplicationError(AUTOMATIC_REFUSAL, code="needs_person")
     switches = list_switches(definition)
     # Another switch, or its compensation, would start one release against the other's database.
     if len(switches) != 1 or proposal_input.untargeted_switches:

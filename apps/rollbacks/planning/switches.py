@@ -24,6 +24,7 @@ from apps.rollbacks.planning.effects import list_switches, selects_target, switc
 from apps.rollbacks.planning.new_releases import RESTORING_ACTIONS, was_live
 from apps.rollbacks.planning.planner import select_steps
 from apps.rollbacks.planning.proposal_input import ProposalInput, Switch, build_placeholder_values
+from apps.rollbacks.planning.restore_steps import AUTOMATIC_REFUSAL
 from apps.rollbacks.planning.reviewed_steps import get_names
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
 
@@ -54,7 +55,9 @@ def follow_switches(proposal_input: ProposalInput, *, query_host: bool = True) -
 def predict_automatic_refusal(
     definition: Definition, environment: Environment, target: Deployment | None, previous: Deployment | None
 ) -> str:
-    """Return why `follow_switches` would refuse an automatic run with the default inputs, or "". Calls no provider."""
+    """Return why planning would refuse an automatic run's switches with the default inputs, or "". No provider call."""
+    if restores_release(definition) and restores_release(predict_steps(definition, environment, previous, ())):
+        return AUTOMATIC_REFUSAL
     if not _may_send_other_release(definition):
         return ""
     definition = predict_steps(definition, environment, previous, ())

@@ -23,7 +23,6 @@ from apps.approvals.rules import explain_missing_self_approval
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
-from apps.databases.restore_points import read_catalogues
 from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.deployments.services import require_active, resolve_deployment_id
 from apps.incidents.causes import get_present_failure
@@ -120,8 +119,6 @@ def prepare(
     )
     if undone:
         return _prepare_undo(proposal_input, undone)
-    if restore_database or restores_release(proposal_input.definition):
-        read_catalogues(environment)  # a worker may not have seen the newest point yet
     proposal_input = follow_switches(proposal_input)
     require_open_incident(incident, proposal_input.definition.kind)
     if proposal_input.target not in (target, proposal_input.previous):  # a step names it
@@ -131,15 +128,20 @@ def prepare(
         raise ApplicationError(mistake, code="made_worse")
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.purpose is RunPurpose.ROLL_BACK and not is_unattended_drill:
-        changes = list_recent_changes(environment, get_present_failure(incident, environment.pk))
-        if not automatic:  # the response loop has its own rules against a second rollback
-            changes = changes.with_replacement(environment)
-        recent_changes = add_run_changes(changes, focus_on_environment(incident, environment))
-        suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
-        # An unavailable runner comes first, because it stops any plan.
-        findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
-        draft = replace(draft, findings=findings)
+        draft = _add_recent_changes(proposal_input, draft)
     return PreparedProposal(proposal_input, draft)
+
+
+def _add_recent_changes(proposal_input: ProposalInput, draft: PlanDraft) -> PlanDraft:
+    incident, environment = proposal_input.incident, proposal_input.environment
+    changes = list_recent_changes(environment, get_present_failure(incident, environment.pk))
+    if not proposal_input.automatic:  # the response loop has its own rules against a second rollback
+        changes = changes.with_replacement(environment)
+    recent_changes = add_run_changes(changes, focus_on_environment(incident, environment))
+    suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
+    # An unavailable runner comes first, because it stops any plan.
+    findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
+    return replace(draft, findings=findings)
 
 
 def _prepare_undo(proposal_input: ProposalInput, run: Rollback) -> PreparedProposal:

@@ -146,8 +146,9 @@ class RestoringHost(RunnerHostingProvider):
         identity = {"live": status.current, "restore": _get_finished_restore(status)}
         progress = find_progress(status.restore_points, call.parameters)
         if progress is None or not progress.safety_copy:
-            summary = f"The database has not been restored. {status.summary}"
-            return Observation(ObservedState.OTHER, summary, identity, as_of=now, is_partial=progress is not None)
+            return Observation(
+                ObservedState.OTHER, status.summary, identity, as_of=now, is_partial=progress is not None
+            )
 
         summary = "The database was restored."
         if point := find_point(status.restore_points, progress.point):
