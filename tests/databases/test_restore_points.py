@@ -247,6 +247,7 @@ def test_without_schema_reading_a_failed_rollback_leads_to_the_restore(team):
 def test_playbook_that_names_the_action_has_the_same_safeguards(team):
     team.break_production()
     team.host.take_point()  # it has the schema of v2
+    team.sync()
     revision = team.publish(NAMED_RESTORE)
     fitting, unfitting = (
         team.propose(playbook="named", restore_database=False, inputs={"point": point}) for point in ("p1", "p2")

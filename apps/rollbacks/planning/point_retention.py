@@ -14,6 +14,7 @@ from apps.releases.targets import list_targets
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.planning.target_choice import choose_target
 from apps.rollbacks.states import FINAL_STATES
 from rollback_portal.runner.recovery_protocol import RESTORE_POINTS_KEY
 from rollback_portal.sdk.shared.restore_points import POINT, RESTORE_RELEASE, keep_points
