@@ -36,7 +36,7 @@ def build_schema_notice(
         return SchemaNotice(title, f"{conflict.risk.message} {conflict.alternative.note}")
     if not preview.assessment.has_unhandled_schema_risk:
         return None
-    title = f"{preview.target.version} does not fit the database."
+    title = f"{preview.target.version} may not fit the database."
     if recommended is None and restore:
         url = build_proposal_url([environment], **origin_params, **restore.form_params)
         return SchemaNotice(title, f"{restore.target.deployment.version} has a restore point.", url, "Review restore")
