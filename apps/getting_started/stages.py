@@ -19,6 +19,7 @@ from apps.approvals.rules import get_approvers, get_participants, list_approver_
 from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, non_production_filter
 from apps.people.users import unconfirmed_link_filter
+from apps.playbooks.definition import only_starts_service
 from apps.playbooks.library import PublishedPlaybook, get_available, list_applicable
 from apps.releases.targets import MAY_BE_KNOWN_GOOD, Target, filter_default_targets
 from apps.rollbacks.planning import choose_target
@@ -135,7 +136,7 @@ class OnboardingProgress:
         # Each slice is a lazy query. The first environment usually matches, so the others are rarely loaded.
         candidates = chain(self.hosted_environments[:1], self.hosted_environments[1:])
         for environment in candidates:
-            playbooks = list_applicable(environment)
+            playbooks = [row for row in list_applicable(environment) if not only_starts_service(row.definition)]
             if playbooks:
                 return RollbackCandidate(environment, playbooks[0])
         return None

@@ -12,6 +12,7 @@ from apps.accounts.permissions import Principal, filter_by_visibility, get_inter
 from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.playbooks.definition.drill_dates import can_run_in
+from apps.playbooks.definition.effects import only_starts_service
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import PlaybookKind
 from apps.playbooks.models import Playbook, Revision
@@ -43,10 +44,10 @@ class DefaultChange(NamedTuple):
 
 
 def is_offered(definition: Definition, environment: Environment) -> bool:
-    """Return whether the playbook is offered in the environment, once that has its connections."""
+    """Return whether the playbook is offered to roll the environment back or forward, once that has its connections."""
     if definition.resumes_gitops and not environment.host_state.is_gitops_suspended:
         return False  # there is nothing to resume unless a rollback has suspended Argo CD or Flux
-    return can_run_in(definition, environment.kind)
+    return can_run_in(definition, environment.kind) and not only_starts_service(definition)
 
 
 def sort_for_environment(options: Iterable[PlaybookOption], environment: Environment) -> list[PlaybookOption]:

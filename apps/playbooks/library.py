@@ -23,7 +23,7 @@ from apps.people.roles import RoleRequirement
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts, has_default_approvers
 from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in
-from apps.playbooks.definition.effects import EffectKind, predict_kinds
+from apps.playbooks.definition.effects import EffectKind, only_starts_service, predict_kinds
 from apps.playbooks.definition.guidance import Recovery
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.definition.step_comparison import get_references
@@ -270,7 +270,7 @@ def get_decision_matrix(organisation_id: UUID) -> tuple[MatrixRow, ...]:
 
 def list_applicable_slugs(environment: Environment) -> list[str]:
     """Return the slugs of the published rollback playbooks that apply to the environment."""
-    return [playbook.slug for playbook in list_applicable(environment)]
+    return [playbook.slug for playbook in list_applicable(environment) if not only_starts_service(playbook.definition)]
 
 
 def has_rollback_playbook(environment: Environment, deployment: Deployment | None) -> bool:

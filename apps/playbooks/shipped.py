@@ -11,6 +11,7 @@ from apps.deployments.events import ENVIRONMENT_CHANGED, ENVIRONMENT_CREATED
 from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.effects import Operation, starts_service
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.lifecycle import publish_built_in
@@ -59,10 +60,13 @@ def publish_applicable(
     Idempotent: an existing playbook is never changed, whatever its revision.
     """
     environments = _list_environments(organisation)
-    supports_gitops = any(map(_supports_gitops, environments))
+    supports_gitops = any(_supports_action(environment, RESUME_GITOPS_ACTION) for environment in environments)
+    supports_starts = any(_supports_action(environment, Operation.START_SERVICE) for environment in environments)
     published = []
     for built_in in load_playbooks(directory):
         if built_in.definition.resumes_gitops and not supports_gitops:  # it needs a host with Argo CD or Flux support
+            continue
+        if starts_service(built_in.definition) and not supports_starts:
             continue
         is_applicable = any(
             built_in.applies_to(organisation.slug, environment.service.known_slugs, _get_connected_roles(environment))
@@ -83,9 +87,9 @@ def _list_environments(organisation: Organisation) -> list[Environment]:
     return list(environments.select_related("service").prefetch_related("connections__connection"))
 
 
-def _supports_gitops(environment: Environment) -> bool:
-    """Return True if the environment's hosting provider can resume a GitOps controller."""
-    implementations = get_installed_catalogue().get_actions(f"hosting.{RESUME_GITOPS_ACTION}")
+def _supports_action(environment: Environment, action: str) -> bool:
+    """Return True if the environment's hosting provider has the action."""
+    implementations = get_installed_catalogue().get_actions(f"hosting.{action}")
     providers = {implementation.provider for implementation in implementations}
     return any(binding.connection.provider in providers for binding in environment.connections.all())
 

@@ -67,6 +67,7 @@ class ResourceKind(StrEnum):
     MIGRATION = "migration"
     VARIABLE = "variable"
     INCIDENT = "incident"
+    SERVICE = "service"  # of a Compose project
 
 
 @dataclass(frozen=True)

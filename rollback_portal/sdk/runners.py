@@ -22,19 +22,24 @@ from rollback_portal.runner.protocol import (
     sign,
 )
 from rollback_portal.runner.recovery_protocol import (
+    ALLOW_RESTART_COMMAND,
     ENABLE_RESTORE_POINTS_COMMAND,
+    RESTARTABLE_SERVICES_KEY,
     RESTORE_POINTS_KEY,
     DatabasePoint,
     RecoveryOperation,
+    RestartableService,
     RestorePointReport,
     RestoreProgress,
 )
 
 __all__ = [
     "AFTER_SWITCH_OUTPUT_KEY",
+    "ALLOW_RESTART_COMMAND",
     "ENABLE_RESTORE_POINTS_COMMAND",
     "MAX_JOB_SECONDS",
     "PROTOCOL_VERSION",
+    "RESTARTABLE_SERVICES_KEY",
     "RESTORE_POINTS_KEY",
     "AfterSwitchSummary",
     "ComposeDeployMode",
@@ -46,6 +51,7 @@ __all__ = [
     "JobResult",
     "JobStatus",
     "RecoveryOperation",
+    "RestartableService",
     "RestorePointReport",
     "RestoreProgress",
     "RunnerChannel",

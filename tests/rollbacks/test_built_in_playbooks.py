@@ -355,5 +355,6 @@ def test_mistyped_migration_is_rejected_while_planning(
 
 def test_every_built_in_playbook_has_a_case() -> None:
     covered = {case.playbook for case in PLAYBOOK_CASES} | {"resume-gitops"}  # runs in tests/adapters/cluster
+    covered |= {"start-service", "restart-service"}  # run in tests/databases/test_service_starts.py
     suggested = {f"new-{starting_point}" for starting_point in starters.STARTERS}
     assert covered == {playbook.definition.slug for playbook in load_shipped()} | suggested

@@ -9,8 +9,10 @@ from typing import Any, Self
 
 from apps.core.clock import is_recent
 from rollback_portal.runner.recovery_protocol import (
+    RESTARTABLE_SERVICES_KEY,
     RESTORE_POINTS_KEY,
     DatabasePoint,
+    RestartableService,
     RestorePointReport,
     RestoreProgress,
 )
@@ -65,11 +67,12 @@ class HostState:
     store_problems: Mapping[str, str]  # of the failing data stores, by name
     status_event: HostStatusEvent | None
     restore_points: RestorePointReport | None  # None without the server administrator's consent
+    restartable_services: tuple[RestartableService, ...] | None  # likewise
 
     @classmethod
     def from_stored(cls, stored: Mapping[str, Any]) -> Self:
         """Parse a report. Every key is optional, because hosts and earlier versions store different subsets."""
-        event = stored.get(HOST_EVENT_KEY)
+        event, services = stored.get(HOST_EVENT_KEY), stored.get(RESTARTABLE_SERVICES_KEY)
         return cls(
             reported_at=_parse_time(stored.get("at")),
             host_name=stored.get("host", ""),
@@ -97,6 +100,9 @@ class HostState:
             store_problems={row["name"]: row["problem"] for row in stored.get("dependencies", ()) if row["problem"]},
             status_event=HostStatusEvent(datetime.fromisoformat(event["at"]), event["is_outdated"]) if event else None,
             restore_points=_parse_points(stored[RESTORE_POINTS_KEY]) if RESTORE_POINTS_KEY in stored else None,
+            restartable_services=None
+            if services is None
+            else tuple(parse_stored(RestartableService, row) for row in services),
         )
 
     @property

@@ -19,12 +19,14 @@ from apps.playbooks.definition.effects import (
     StepTraits,
     classify_steps,
     may_revert_code,
+    only_starts_service,
     predict_kinds,
     predict_operations,
     predict_step_operations,
     refers_to_target,
     restores_release,
     reverts_configuration,
+    starts_service,
 )
 from apps.playbooks.definition.guidance import ChecklistItem, Message, Targets, Trigger
 from apps.playbooks.definition.placeholders import (

@@ -53,6 +53,8 @@ class Operation(StrEnum):
     TURN_OFF_FLAGS = "turn_off_flags"
     TURN_ON_FLAGS = "turn_on_flags"
     CHANGE_FLAGS = "change_flags"
+    START_SERVICE = "start_service"
+    RESTART_SERVICE = "restart_service"
     RUN_STEPS = "run_steps"
     CLEAR_CACHE = "clear_cache"
     MAINTENANCE = "maintenance"
@@ -91,6 +93,8 @@ _ACTION_OPERATIONS: dict[str, Operation | None] = {
     "promote_build": Operation.SHIP_BUILD,
     "flags_off": Operation.TURN_OFF_FLAGS,
     "flags_on": Operation.TURN_ON_FLAGS,
+    "start_service": Operation.START_SERVICE,
+    "restart_service": Operation.RESTART_SERVICE,
     "delete_prefix": Operation.CLEAR_CACHE,
     "flush": Operation.CLEAR_CACHE,
     "maintenance_on": Operation.MAINTENANCE,
@@ -102,6 +106,7 @@ RESTORE_ACTIONS = frozenset(
     {"restore", "restore_backup", "restore_preserved", "restore_snapshot", "restore_to_point", "restore_to_time"}
     | {"import_snapshot"}
 )
+SERVICE_OPERATIONS = frozenset({Operation.START_SERVICE, Operation.RESTART_SERVICE})
 _REBUILD_ACTIONS = frozenset({"redeploy", "promote_build"})
 # These conditions cover every release since the target, so they cannot be evaluated without one.
 _RANGE_FACTS = frozenset(
@@ -203,6 +208,16 @@ def predict_operations(definition: Definition, *, assume_switch: bool = False) -
 def restores_release(definition: Definition) -> bool:
     """Return whether a switch also restores the database. That step has two effects, and is classified as a switch."""
     return any(isinstance(step, ActionStep) and step.action == RESTORE_RELEASE.name for step in definition.steps)
+
+
+def starts_service(definition: Definition) -> bool:
+    """Return whether a step starts or restarts containers. Those actions have the names of their operations."""
+    return any(isinstance(step, ActionStep) and step.action in SERVICE_OPERATIONS for step in definition.steps)
+
+
+def only_starts_service(definition: Definition) -> bool:
+    """Return whether that is the playbook's only effect. Such a playbook never counts as a way to roll back."""
+    return starts_service(definition) and predict_operations(definition) <= SERVICE_OPERATIONS
 
 
 def predict_kinds(definition: Definition) -> list[EffectKind]:

@@ -45,7 +45,7 @@ from apps.releases.tracking.release_changes import (
 )
 from apps.releases.tracking.restarts import add_recent_restarts
 from apps.releases.tracking.rollouts import Rollout, may_be_deploying, save_rollout
-from rollback_portal.runner.recovery_protocol import RESTORE_POINTS_KEY
+from rollback_portal.runner.recovery_protocol import RESTARTABLE_SERVICES_KEY, RESTORE_POINTS_KEY
 from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProcessStatus
 from rollback_portal.sdk.outcomes import sanitise_text
 
@@ -462,6 +462,8 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
         set_fields["is_switching"] = live.is_switching
     if live.processes is not None:  # even if empty, which means that all are stable
         set_fields["processes"] = _serialize_processes(live.processes)
+    if live.restartable_services is not None:
+        set_fields[RESTARTABLE_SERVICES_KEY] = [asdict(service) for service in live.restartable_services]
     if live.dependencies is not None:
         failing_first = sorted(live.dependencies, key=lambda dependency: (not dependency.problem, dependency.name))
         set_fields["dependencies"] = [

@@ -25,6 +25,7 @@ from apps.playbooks.definition import (
     RollbackScope,
     Symptom,
     can_run_in,
+    only_starts_service,
 )
 from apps.playbooks.library import can_replace_deleted, get_available, with_definitions
 from apps.playbooks.matrix import (
@@ -155,6 +156,7 @@ def _select_playbooks(
         for playbook in published
         if can_run_in(playbook.definition, incident.environment.kind)
         and playbook.definition.required_roles.issubset(connected_roles)
+        and not only_starts_service(playbook.definition)
     ]
     service_slugs = incident.service.known_slugs
     for_service = [playbook for playbook in runnable if playbook.definition.applies_to.includes_service(service_slugs)]

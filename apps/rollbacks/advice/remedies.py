@@ -7,12 +7,15 @@ from typing import NamedTuple
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, EffectKind, Operation, Step, predict_kinds, predict_step_operations
 from apps.playbooks.library import preference_key
+from apps.rollbacks.advice.service_starts import list_stopped_services
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning.available_playbooks import list_with_missing_roles
+from apps.rollbacks.planning.available_playbooks import list_service_starts, list_with_missing_roles
 
 
 class RemedyType(NamedTuple):
@@ -41,6 +44,8 @@ REMEDY_TYPES = (
     RemedyType(EffectKind.BUILD, frozenset({Operation.REVERT_PULL_REQUEST}), "Revert a change", "undo-2"),
     RemedyType(EffectKind.BUILD, frozenset({Operation.SHIP_BUILD}), "Ship a hotfix", "rocket"),
 )
+START = RemedyType(EffectKind.OTHER, frozenset({Operation.START_SERVICE}), "Start a service", "play")
+RESTART = RemedyType(EffectKind.OTHER, frozenset({Operation.RESTART_SERVICE}), "Restart a service", "refresh-cw")
 
 
 def list_remedies(environment: Environment, person: Person | None, incident: Incident | None = None) -> list[Remedy]:
@@ -57,7 +62,26 @@ def list_remedies(environment: Environment, person: Person | None, incident: Inc
     query = {"incident": str(incident.pk)} if incident else {}
     query["environment"] = str(environment.pk)
     remedies = (_find_remedy(remedy_type, definitions, query) for remedy_type in REMEDY_TYPES)
-    return [remedy for remedy in remedies if remedy]
+    starts, restart = ([], None) if kind else _find_service_remedies(environment, person, query)
+    return [remedy for remedy in (*starts, *remedies, restart) if remedy]
+
+
+def _find_service_remedies(
+    environment: Environment, person: Person | None, query: dict[str, str]
+) -> tuple[list[Remedy], Remedy | None]:
+    """Return a start for each stopped service, and the restart. The services' names are internal information."""
+    definitions = [option.definition for option in list_service_starts(environment)]
+    names = list_stopped_services(environment)
+    if names and person and not may(person, SEE_INTERNAL, environment):
+        names = []
+    prefillable = [
+        definition for definition in definitions if any(spec.name == "service" for spec in definition.inputs)
+    ]
+    starts = (
+        _find_remedy(START._replace(label=f"Start {name}"), prefillable, query | {"input-service": name})
+        for name in names
+    )
+    return [start for start in starts if start], _find_remedy(RESTART, definitions, query)
 
 
 def _find_remedy(remedy_type: RemedyType, definitions: list[Definition], query: dict[str, str]) -> Remedy | None:

@@ -24,6 +24,7 @@ from apps.rollbacks.advice.facets import (
     describe_variables,
 )
 from apps.rollbacks.advice.remedies import Remedy
+from apps.rollbacks.advice.service_starts import describe_missing_consent
 from apps.rollbacks.diagnosis import (
     Advice,
     Diagnosis,
@@ -119,7 +120,8 @@ def build_state_panel(
     else:
         is_failing = any(row.is_ongoing and row.kind in FAILING_KINDS for row in diagnosis.report.observed)
         header, tone = _build_neutral_header(environment, is_failing), "failing" if is_failing else "neutral"
-        decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions))
+        advice = describe_missing_consent(environment) if permission and not step else ""
+        decision = DecisionPanel(id=STATE_PANEL_ID, header=header, secondary=tuple(actions), note=advice)
     response = find_decision(environment)
     note = _omit_risk(format_note(response.reason, response.wait_reason), diagnosis, decision) if response else ""
     if not permission:

@@ -6,7 +6,14 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import ROLES, Environment
 from apps.incidents.models import Incident
 from apps.playbooks.defaults import PlaybookOption, is_offered, is_replacement, sort_for_environment
-from apps.playbooks.definition import DataLoss, Definition, get_installed_catalogue, get_playbook_impacts
+from apps.playbooks.definition import (
+    DataLoss,
+    Definition,
+    can_run_in,
+    get_installed_catalogue,
+    get_playbook_impacts,
+    only_starts_service,
+)
 from apps.playbooks.library import get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
 from rollback_portal.text import join_names
@@ -36,6 +43,20 @@ def list_available(environment: Environment, kind: str) -> PlaybookOptions:
     else:
         available.sort(key=lambda option: preference_key(option.definition))
     return sort_for_environment(available, environment)
+
+
+def list_service_starts(environment: Environment, kind: str = "rollback") -> PlaybookOptions:
+    """Return the playbooks that only start or restart a service, if the runner allows that. No other list has them."""
+    if environment.host_state.restartable_services is None:
+        return []
+    options = [
+        PlaybookOption(playbook, definition)
+        for playbook, definition in with_definitions(get_available(environment.organisation_id).filter(kind=kind))
+        if only_starts_service(definition) and can_run_in(definition, environment.kind)
+        if definition.required_roles <= environment.connected_roles
+        if definition.applies_to.includes_service(environment.service.known_slugs)
+    ]
+    return sorted(options, key=lambda option: preference_key(option.definition))
 
 
 def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | None:

@@ -93,6 +93,12 @@ WORDING = {
     Operation.CHANGE_FLAGS: Wording(
         "Change {value}", "Changed {value}", "Change {value} on {subject}", "flag change on {subject}"
     ),
+    Operation.START_SERVICE: Wording(
+        "Start {value}", "Started {value}", "Start {value} on {subject}", "start of {value} on {subject}"
+    ),
+    Operation.RESTART_SERVICE: Wording(
+        "Restart {value}", "Restarted {value}", "Restart {value} on {subject}", "restart of {value} on {subject}"
+    ),
     Operation.RUN_STEPS: Wording("Run {value}", "Ran {value}"),
     Operation.CLEAR_CACHE: Wording(
         "Clear the cache", "Cleared the cache", "Clear the {subject} cache", "cache purge on {subject}"
@@ -108,6 +114,8 @@ UNDO_WORDING = Wording(
 LABELS = {
     Operation.RESTORE_DATA: "Restore point",
     Operation.ROLL_BACK_BACKEND: "Backend release",
+    Operation.START_SERVICE: "Containers",
+    Operation.RESTART_SERVICE: "Containers",
     Operation.RUN_STEPS: "Steps",
     Operation.CLEAR_CACHE: "Cache",
     Operation.MAINTENANCE: "Downtime",

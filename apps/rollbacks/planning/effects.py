@@ -179,6 +179,9 @@ def _build_effect(operation: Operation, steps: Steps, plan: PlanDocument, zone: 
             return Effect(operation, _name_build(steps), positions)
         case Operation.TURN_OFF_FLAGS | Operation.TURN_ON_FLAGS | Operation.CHANGE_FLAGS:
             return _build_flag_change(operation, steps)
+        case Operation.START_SERVICE | Operation.RESTART_SERVICE:
+            services = dict.fromkeys(str(step["parameters"]["service"]) for step in steps)
+            return Effect(operation, join_names(list(services), "and"), positions)
         case Operation.RESUME_GITOPS | Operation.CLEAR_CACHE | Operation.MAINTENANCE:
             return Effect(operation, "", positions)
     names = [f"“{step['name']}”" for step in steps]

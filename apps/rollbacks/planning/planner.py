@@ -20,7 +20,9 @@ from apps.playbooks.definition import (
     get_installed_catalogue,
     iter_nested_names,
     may_revert_code,
+    only_starts_service,
     restores_release,
+    starts_service,
 )
 from apps.playbooks.reviewed_revisions import find_reviewed_definition
 from apps.providers.models import Connection
@@ -66,6 +68,8 @@ from apps.rollbacks.planning.target_check import (
 from apps.rollbacks.planning.tracking_issue import add_tracking_issue_step
 from apps.rollbacks.planning.unattended_steps import DrillSteps
 from apps.rollbacks.planning.undo import drop_own_schema_changes
+
+SERVICE_START_REFUSAL = "The playbook starts or restarts a service, so a person must propose it."
 
 
 class PlanProblem(NamedTuple):
@@ -227,7 +231,10 @@ def _build_outline(result: PlanResult, proposal_input: ProposalInput, values: Ma
         result.add_problem(PlanProblem(error))
     definition = outline.definition
     restore_steps.require_restorable(proposal_input, definition)
-    if not proposal_input.purpose.restores_known_fault:  # that release would fail them
+    if (proposal_input.automatic or proposal_input.is_unattended_drill) and starts_service(definition):
+        raise ApplicationError(SERVICE_START_REFUSAL, code="needs_person")
+    # A known fault would fail them. So would a second stopped service, whose start would then have to wait.
+    if not proposal_input.purpose.restores_known_fault and not only_starts_service(definition):
         definition = add_error_rate_checks(definition, environment)
     definition = add_tracking_issue_step(definition, environment, verdict, values)
     if proposal_input.is_unattended_drill:

@@ -15,6 +15,7 @@ from apps.playbooks.definition import (
     iter_nested_names,
     refers_to_target,
     restores_release,
+    starts_service,
     substitute,
 )
 from apps.releases.targets import get_by_identifier
@@ -22,7 +23,7 @@ from apps.releases.tracking import fetch_host_report, is_ahead_of
 from apps.rollbacks.planning.applicable_steps import predict_steps
 from apps.rollbacks.planning.effects import list_switches, selects_target, switches_release
 from apps.rollbacks.planning.new_releases import RESTORING_ACTIONS, was_live
-from apps.rollbacks.planning.planner import select_steps
+from apps.rollbacks.planning.planner import SERVICE_START_REFUSAL, select_steps
 from apps.rollbacks.planning.proposal_input import ProposalInput, Switch, build_placeholder_values
 from apps.rollbacks.planning.restore_steps import AUTOMATIC_REFUSAL
 from apps.rollbacks.planning.reviewed_steps import get_names
@@ -58,6 +59,8 @@ def predict_automatic_refusal(
     """Return why planning would refuse an automatic run's switches with the default inputs, or "". No provider call."""
     if restores_release(definition) and restores_release(predict_steps(definition, environment, previous, ())):
         return AUTOMATIC_REFUSAL
+    if starts_service(definition):
+        return SERVICE_START_REFUSAL
     if not _may_send_other_release(definition):
         return ""
     definition = predict_steps(definition, environment, previous, ())

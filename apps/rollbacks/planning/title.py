@@ -30,6 +30,7 @@ RUN_NOUNS = {
     Operation.TURN_OFF_FLAGS: "flag change",
     Operation.TURN_ON_FLAGS: "flag change",
     Operation.CHANGE_FLAGS: "flag change",
+    Operation.RESTART_SERVICE: "restart",
 }
 
 

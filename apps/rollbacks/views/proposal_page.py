@@ -49,6 +49,7 @@ from apps.rollbacks.planning import repair_step
 from apps.rollbacks.planning.available_playbooks import (
     PlaybookOptions,
     list_available,
+    list_service_starts,
     list_unavailable,
 )
 from apps.rollbacks.planning.cache import PlanningCache
@@ -110,6 +111,8 @@ class ProposalPage:
         data = clean_or_raise(self.form)
         self.kind: str = self.request.GET.get("kind") or data["kind"] or "rollback"
         playbooks = list_available(self.environment, self.kind)
+        if playbooks or self.form.get_selection("playbook"):  # a start or restart is never the default
+            playbooks += list_service_starts(self.environment, self.kind)
         self.playbook_form = PlaybookForm(self.incident, self.kind, playbooks, self.form.get_selection("playbook"))
         self.selected = self.playbook_form.get_selected(playbooks)
         if self.selected:

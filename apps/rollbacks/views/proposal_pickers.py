@@ -41,6 +41,7 @@ HEADINGS = {
     ResourceKind.MIGRATION: "Choose a migration",
     ResourceKind.VARIABLE: "Choose a variable",
     ResourceKind.INCIDENT: "Choose an incident",
+    ResourceKind.SERVICE: "Choose a service",
 }
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from rollback_portal.adapters.compose.restores import RestoringHost
+from rollback_portal.adapters.compose.service_starts import RESTART_SERVICE, START_SERVICE, ServiceStartingHost
 from rollback_portal.sdk.contract import ActionCall, CommandLine, ConnectionConfig, Field, ResolvedParameters
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 from rollback_portal.sdk.runners import MAX_JOB_SECONDS, ComposeDeployMode, JobKind
@@ -67,7 +68,7 @@ MAX_CALL_SECONDS = MAX_JOB_SECONDS + DELIVERY_SECONDS
 SAFEGUARDS_VERSION = "0.12.0"  # of the runner; see `resolve_parameters`
 
 
-class Compose(RestoringHost):
+class Compose(RestoringHost, ServiceStartingHost):
     """A Compose project on a runner's server."""
 
     slug = "compose"
@@ -94,6 +95,8 @@ class Compose(RestoringHost):
             RESTORE_RELEASE, parameters=(*RESTORE_RELEASE.parameters, *SWITCH_OPTIONS), call_seconds=MAX_CALL_SECONDS
         ),
         replace(TAKE_RESTORE_POINT, call_seconds=MAX_CALL_SECONDS),
+        START_SERVICE,
+        RESTART_SERVICE,
     )
     support = "https://docs.docker.com/compose/support-and-feedback/"
 

@@ -10,7 +10,7 @@ from typing import Protocol, runtime_checkable
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.capabilities.variables import Variable
 from rollback_portal.sdk.contract import ConnectionConfig
-from rollback_portal.sdk.runners import RestorePointReport
+from rollback_portal.sdk.runners import RestartableService, RestorePointReport
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 RESUME_GITOPS_ACTION = "resume_gitops"  # see `ProductionPin.suspends_gitops`
@@ -150,6 +150,7 @@ class LiveRelease:
     `dependencies` includes those without a problem, and is None if the host does not report them.
     `has_workers` is whether the application has long-running processes that receive no requests, or None if unknown.
     `restore_points` is None unless a runner keeps them for the project.
+    `restartable_services` is None unless a runner may start and restart the project's containers.
 
     A provider that can reuse references also sets `deployments` to all the deployments that it retains, from the same
     read, so that each reference in this report has a known identity.
@@ -173,6 +174,7 @@ class LiveRelease:
     is_starting: bool = False
     is_switching: bool | None = None
     restore_points: RestorePointReport | None = None
+    restartable_services: tuple[RestartableService, ...] | None = None
 
     @property
     def served_reference(self) -> str:

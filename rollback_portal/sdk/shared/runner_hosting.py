@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from rollback_portal.sdk.account_identity.account import Account
+from rollback_portal.sdk.capabilities.choices import MAX_CHOICES
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.capabilities.hosting import (
     DependencyStatus,
@@ -35,19 +36,17 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError
 from rollback_portal.sdk.next_actions import Consequence
-from rollback_portal.sdk.outcomes import (
-    UNKNOWN_EFFECT_MESSAGE,
-    sanitise_text,
-    sanitise_url,
-)
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, sanitise_text, sanitise_url
 from rollback_portal.sdk.runners import (
     MAX_JOB_SECONDS,
+    RESTARTABLE_SERVICES_KEY,
     RESTORE_POINTS_KEY,
     AfterSwitchSummary,
     Job,
     JobKind,
     JobResult,
     JobStatus,
+    RestartableService,
     RestorePointReport,
 )
 from rollback_portal.sdk.shared import restore_points, runner_jobs
@@ -144,6 +143,7 @@ class TargetStatus:
     is_starting: bool = False
     is_switching: bool | None = None
     restore_points: RestorePointReport | None = None
+    restartable_services: tuple[RestartableService, ...] | None = None
 
     @property
     def summary(self) -> str:
@@ -350,6 +350,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             is_starting=status.is_starting,
             is_switching=status.is_switching,
             restore_points=status.restore_points,
+            restartable_services=status.restartable_services,
         )
         return live, status.pin
 
@@ -372,7 +373,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             deployments = tuple(_parse_release(release, configurations) for release in data["releases"][:MAX_RELEASES])
             # Only Compose targets report these.
             processes, dependencies = data.get("processes"), data.get("dependencies")
-            rollout = data.get("rollout") or {}
+            rollout, services = data.get("rollout") or {}, data.get(RESTARTABLE_SERVICES_KEY)
             status = TargetStatus(
                 current=sanitise_text(data["current"]),
                 detail=str(data["detail"]),
@@ -389,6 +390,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 is_starting=bool(data.get("is_starting")),
                 is_switching=None if data.get("is_switching") is None else bool(data["is_switching"]),
                 restore_points=restore_points.parse_report(data.get(RESTORE_POINTS_KEY)),
+                restartable_services=None if services is None else tuple(map(_parse_service, services[:MAX_CHOICES])),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:
@@ -464,6 +466,10 @@ def _parse_process(process: Mapping[str, Any]) -> ProcessStatus:
     return ProcessStatus(sanitise_text(process["name"]), int(process["restarts"]), bool(process["is_crashing"]))
 
 
+def _parse_service(entry: Mapping[str, Any]) -> RestartableService:
+    return RestartableService(sanitise_text(entry["name"]), sanitise_text(entry["role"]), bool(entry["is_running"]))
+
+
 def _parse_notes(notes: Sequence[Sequence[object]]) -> tuple[tuple[str, str], ...]:
     return tuple(("ok" if level == "ok" else "warning", str(text)) for level, text in notes)
 
@@ -485,9 +491,4 @@ def _classify_exit(result: JobResult) -> Outcome:
         return Outcome(OutcomeKind.REJECTED, message, needs_operator=True, evidence=evidence, partial=True)
     if output_lines := evidence["output"]:
         message += f" Last output: “{output_lines[-1]}”."
-    return Outcome(
-        OutcomeKind.AMBIGUOUS,
-        f"{message} {UNKNOWN_EFFECT_MESSAGE}",
-        needs_operator=True,
-        evidence=evidence,
-    )
+    return Outcome(OutcomeKind.AMBIGUOUS, f"{message} {UNKNOWN_EFFECT_MESSAGE}", needs_operator=True, evidence=evidence)

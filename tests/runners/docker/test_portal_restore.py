@@ -80,3 +80,21 @@ def test_breaking_migration_is_restored_and_undone(shop, transactional_db, fast_
     for text in (*(response.text for response in responses), stored, caplog.text, shop.runner.log):
         assert SECRET not in text
         assert PASSWORD not in text
+
+
+def test_stopped_database_is_started_and_the_application_restarted(shop, transactional_db, fast_engine, monkeypatch):
+    team = create_team()
+    team.host = RunnerBridge(shop)
+    monkeypatch.setattr(DatabaseChannel, "run", lambda channel, job, attempt=None: team.host.run(job, attempt))
+    team.sync()
+    team.declare()
+    container_ids = shop.project.docker("ps", "--all", "--quiet")
+    for service, verb in (("db", "start"), ("web", "start"), ("web", "restart")):
+        if verb == "start":
+            shop.project.docker("compose", "stop", "--timeout=1", service)
+            team.sync()
+            assert f"Start {service}" in sign_in(team.commander).get(team.incident.get_absolute_url()).text
+        run = team.propose(playbook=f"{verb}-service", inputs={"service": service}, target=None, restore_database=False)
+        assert team.approve_and_run(run).state == "succeeded", run.steps.get().message
+        assert shop.order(f"{verb}-{service}") == "1"
+    assert shop.project.docker("ps", "--all", "--quiet") == container_ids
