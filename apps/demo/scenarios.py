@@ -21,7 +21,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.demo import access
+from apps.demo import access, compose_project
 from apps.demo.faults import get_simulators, translate_simulator_errors
 from apps.demo.history import services
 from apps.demo.history.data import ENGINEER
@@ -54,6 +54,7 @@ COMMANDER = "incident-commander"
 COMMANDER_EMAIL = f"{COMMANDER}@{TEAM.slug}.example"
 PLAYBOOKS_DIR = Path(__file__).parent / "playbooks"
 REFERENCE_PREFIX = f"dpl_{SERVICE.slug}"
+RESTORE_POINT = "restore-point"  # the only scenario in another service
 FLAG = "weather-forecast"
 OLD_VARIABLES = {"PUBLIC_API_URL": f"https://api.{SERVICE.slug}.example/v1"}
 MAX_OPENING_AGE = timedelta(minutes=30)  # half of the time until its approval request expires
@@ -80,6 +81,7 @@ SCENARIOS = {  # by kind of effect
     "configuration": Scenario("Revert a variable", "Shot lists show no crew contacts", "shotlists-variable"),
     "build": Scenario("Ship a hotfix", "Shot lists do not open", "shotlists-hotfix", ("code",), breaks_site=True),
     "other": Scenario("Clear a cache", "Shot lists show old call times", "shotlists-cache", ("cache",)),
+    RESTORE_POINT: Scenario("Go back across a migration", "The crew directory does not open", "crew-rollback"),
 }
 
 
@@ -122,6 +124,8 @@ def start(kind: str, *, seeds_history: bool = False) -> Rollback:
     if COMMANDER not in team or ENGINEER not in team:
         raise ApplicationError("Scenarios need the demo's commander and on-call engineer, whose accounts have changed.")
     engineer = team[ENGINEER]
+    if kind == RESTORE_POINT:
+        return start_restore(engineer, team[COMMANDER])
     environment = _get_or_create_environment(engineer)
     _end_previous_scenario(environment, team[COMMANDER])
     good_release = _deploy(environment, kind, engineer)
@@ -143,6 +147,28 @@ def start(kind: str, *, seeds_history: bool = False) -> Rollback:
     inputs = {"moment": (started_at - OUTAGE_DURATION).isoformat(timespec="minutes")} if kind == "data" else {}
     revision = _get_or_publish_playbook(scenario.playbook, engineer)
     proposal = proposals.prepare(incident, by=engineer, revision=revision, target=good_release, inputs=inputs)
+    return proposals.propose(*proposal, review_first=True)
+
+
+def start_restore(engineer: Person, commander: Person) -> Rollback:
+    """Start the restore point scenario. The caller holds the scenarios' lock."""
+    scenario = SCENARIOS[RESTORE_POINT]
+    environment = compose_project.get_or_create_environment(engineer)
+    _end_previous_scenario(environment, commander)
+    good_release = compose_project.deploy_breaking_release(environment, commander)
+    environment = compose_project.get_or_create_environment(engineer)  # with its new live release
+    incident = incidents.declare(
+        engineer.organisation,
+        by=commander,
+        title=scenario.title,
+        severity="P2",
+        service=environment.service,
+        environment=environment,
+    )
+    revision = _get_or_publish_playbook(scenario.playbook, engineer)
+    proposal = proposals.prepare(
+        incident, by=engineer, revision=revision, target=good_release, inputs={}, restore_database=True
+    )
     return proposals.propose(*proposal, review_first=True)
 
 

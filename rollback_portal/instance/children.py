@@ -82,7 +82,7 @@ def build_simulators(data_dir: DataDir, port: int, env: Mapping[str, str]) -> Ch
 def build_runner(data_dir: DataDir) -> ChildSpec:
     """Return the process spec of the demo's runner. It gets none of the portal's settings or secrets."""
     options = ("--config", str(data_dir.runner / "runner.toml"), "--state-dir", str(data_dir.runner))
-    command = (PYTHON, "-m", "rollback_portal.runner", "run", *options)
+    command = (PYTHON, "-m", "rollback_portal.simulators.compose_runner", "run", *options)
     return ChildSpec("runner", command, {}, final_exit_codes=RUNNER_FINAL_EXIT_CODES)
 
 

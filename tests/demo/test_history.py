@@ -161,7 +161,7 @@ def assert_scenarios_can_be_repeated(opening: Rollback, commander: Person, monke
         client.post("/demo/sign-in/", {"account": commander.email})
     assert waiting.get() != opening
 
-    for kind in scenarios.SCENARIOS:
+    for kind in [kind for kind in scenarios.SCENARIOS if kind != scenarios.RESTORE_POINT]:  # that needs the runner
         response = client.post(f"/demo/scenarios/{kind}/")
         assert response.status_code == 302, response.context["reason"]
         run = waiting.get()
