@@ -85,6 +85,8 @@ def get_health_status(
         findings.append(Status(HealthState.DEPLOYING, "Release has not started", has_own_notice=True))
     if environment.live_problem:
         findings.append(Status(HealthState.UNKNOWN, "The host reported a problem", has_own_notice=True))
+    if environment.host_state.store_problems:  # the monitored paths may not use it
+        findings.append(Status(HealthState.UNKNOWN, "A data store is failing"))
     if fault := live_fault or _get_stored_fault(environment.live):
         findings.append(HEALTH_BY_RELEASE_STATUS[fault])
     if not findings:

@@ -61,6 +61,8 @@ def test_only_a_known_bad_release_is_unhealthy_while_checks_pass(fault):
     [
         ({"stuck_reason": "The image is missing."}, "deploying"),
         ({"host_report": {"live_problem": "A container stopped."}}, "unknown"),
+        ({"host_report": {"dependencies": [{"name": "db", "problem": "has exited"}]}}, "unknown"),
+        ({"host_report": {"dependencies": [{"name": "db", "problem": ""}]}}, "healthy"),
         ({"live": Deployment(good=False)}, "unhealthy"),
         ({"live": Deployment(verification_state="inconclusive", adverse_evidence_at=timezone.now())}, "unknown"),
         ({"live": Deployment(verification_state="inconclusive")}, "healthy"),

@@ -380,3 +380,10 @@ def test_failure_within_the_threshold_does_not_delay_a_recovery(environment, thr
     environment.save(update_fields=["error_threshold_percent"])
     record_rounds(environment, "." * 20 + "x.")
     assert environment.conditions.filter(kind="checks", until=None).exists() is is_failure
+
+
+@pytest.mark.parametrize(("problem", "state"), [("", "working"), ("has exited", "unknown")])
+def test_status_page_does_not_call_a_service_with_a_failing_data_store_working(environment, problem, state):
+    record_rounds(environment, "......")
+    environment.host_report = {"dependencies": [{"name": "db", "problem": problem}]}
+    assert get_states(environment)[1] == state

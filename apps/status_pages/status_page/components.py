@@ -110,7 +110,7 @@ def build_component_statuses(
 
 def _get_status_from_health(component: Component, health: Health) -> ComponentStatus:
     """Return "working" if recent measurements are within their thresholds, otherwise "unknown"."""
-    if health.is_operational:
+    if health.is_operational and not component.environment.host_state.store_problems:
         return ComponentStatus(component.environment_id, component.name, "working")
     last_healthy_at = None
     if not health.fresh and not health.warnings:  # an older measurement can show when it last worked
