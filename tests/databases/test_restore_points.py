@@ -143,6 +143,18 @@ def test_next_step_is_the_same_for_every_reader_and_the_form_selects_nothing(tea
     assert proposals.prepare_replan(runs[1], by=team.commander).draft.steps[0]["parameters"]["point"] == "p1"
 
 
+def test_form_without_a_plan_states_no_risk_of_the_schema_that_a_restore_replaces(team, monkeypatch):
+    def time_out(*args, **kwargs):
+        raise TimeoutError
+
+    team.break_production()
+    monkeypatch.setattr("apps.rollbacks.advice.proposal_preview.build_plan", time_out)
+    assert "may fail against" in get_form(team, "v1")
+    page = get_form(team, "v1", restore_database="on")
+    assert "replaces the database" in page
+    assert "may fail against" not in page
+
+
 def test_restore_keeps_the_playbooks_other_steps_and_is_never_compensated(team):
     team.break_production()
     drain = '  - {name: Drain, use: hosting.drain_release, with: {deployment: "%s"}, on_failure: %s}\n'

@@ -225,7 +225,7 @@ def _check_schema(history: ChangeHistory, failure: PresentFailure) -> Caution | 
 def check_rollouts(environment: Environment, failure: PresentFailure, rollouts: Sequence[Rollout]) -> Caution | None:
     """Return what the deployments alone show, whatever the dependencies and the schema do."""
     if not rollouts:
-        return Caution(Concern.UNEXPLAINED, "No deployment is known just before the failure.")
+        return Caution(Concern.UNEXPLAINED, "No new release is known just before the failure.")
     rollout = rollouts[0]
     deployment, is_named = rollout.suspect.deployment, rollout.suspect.is_named
     if not is_named and failure.started_at - rollout.suspect.go_live.at > MAX_SUSPECT_AGE:

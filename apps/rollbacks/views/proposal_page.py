@@ -277,6 +277,8 @@ class ProposalPage:
     ) -> dict[str, object]:
         """Return what the applicable steps do. What concerns the target is shown only if they switch to it."""
         (preview,) = summary.previews
+        if schema_verdict and preview.assessment.schema_verdict.restore_step:  # the current schema is replaced
+            schema_verdict = preview.assessment.schema_verdict
         applicable = preview.assessment.outline.definition
         is_switch = switches_release(applicable, self.environment)
         might_switch = Operation.ROLL_BACK in predict_operations(applicable, assume_switch=True)
