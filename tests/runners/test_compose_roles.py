@@ -261,7 +261,7 @@ def test_notes_account_for_every_container(server):
         "rows": database(),
     }
     state = server.read(services, orphans=["orphan"], roles={"web": "application", "rows": "data_store"})
-    notes = state.list_role_notes(with_application=True)
+    notes = state.list_role_notes()
     assert [level for level, _ in notes] == ["ok", "ok", "warning", "warning"]
     assert [text.rpartition(": ")[2] for _, text in notes[:3]] == ["started, web.", "rows.", "orphan, stopped."]
 

@@ -75,7 +75,8 @@ class PlanNotes:
             notes.append(("warning", f"Scaled to zero, and not started: {', '.join(idle)}."))
         if untouched:
             notes.append(("ok", f"Not changed or restarted: {', '.join(untouched)}."))
-        return notes + self.project_state.list_role_notes(with_application=False) + self.rollback.list_edit_notes()
+        changed_roles = (Role.APPLICATION, Role.DATA_STORE) if self.rollback.replaces_all else (Role.APPLICATION,)
+        return notes + self.project_state.list_role_notes(omitted_roles=changed_roles) + self.rollback.list_edit_notes()
 
     def _list_stopped_notes(self) -> Iterator[tuple[str, str]]:
         stopped = self.rollback.stopped_services

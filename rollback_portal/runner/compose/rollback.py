@@ -60,6 +60,7 @@ class Rollback:
         self.project_state = state
         self.release = release
         self.live_reference = live_reference
+        self.replaces_all = replaces_all
         self.restore = restore
         self.after_switch = after_switch  # None unless this switch runs the command
         self.literal_names = history.literal_names

@@ -199,11 +199,11 @@ class ProjectState:
             dependencies.append({"name": service, "problem": next(filter(None, problems), "")})
         return dependencies
 
-    def list_role_notes(self, *, with_application: bool) -> list[tuple[str, str]]:
+    def list_role_notes(self, *, omitted_roles: Collection[Role] = ()) -> list[tuple[str, str]]:
         """Return a level and a text on the roles of the services, on other containers, and on unconfirmed roles."""
         notes = []
         for role in Role:
-            if (services := self.list_services(role)) and (with_application or role is not Role.APPLICATION):
+            if (services := self.list_services(role)) and role not in omitted_roles:
                 notes.append(("ok", f"{ROLE_HEADINGS[role]}: {', '.join(services)}."))
         if unselected := sorted(name.lstrip("/") for name in self.all_containers if name not in self.classifications):
             notes.append(("warning", f"{UNSELECTED_HEADING}: {', '.join(unselected)}."))

@@ -85,7 +85,7 @@ def read_status(project: CachedProject, keep_releases: int, *, may_record: bool)
         "processes": state.serialise_processes() if current else None,
         "dependencies": state.serialise_dependencies(),
         "workers": list_workers(state, project.proxies) if current else None,
-        "role_notes": state.list_role_notes(with_application=True),
+        "role_notes": state.list_role_notes(),
     }
 
 
