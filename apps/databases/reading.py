@@ -172,7 +172,7 @@ def _read_and_store(lease: Lease[SchemaSource], environments: QuerySet[Environme
 def _get_last_restore(environments: Collection[Environment]) -> str:
     """Return the ID of the safety copy that the latest restore has made, or ""."""
     reports = (environment.host_state.restore_points for environment in environments)
-    return next((report.last_restore.safety_copy for report in reports if report and report.last_restore), "")
+    return next((report.last_swap.safety_copy for report in reports if report and report.last_swap), "")
 
 
 def _read_catalogue(source: SchemaSource) -> CatalogueSnapshot:

@@ -55,6 +55,11 @@ def assess_point(environment: Environment, target: Deployment, point_id: str) ->
     return next(iter(_assess_points(environment, target, [point] if point else [])), None)
 
 
+def is_own_point(point: DatabasePoint, release: Deployment) -> bool:
+    """Return whether the release was running when the point was taken."""
+    return point.release in (release.reference, *release.aliases)
+
+
 def read_catalogues(environment: Environment) -> None:
     """Store the catalogues of new points, and delete those of removed ones. Call it outside a transaction."""
     report = environment.host_state.restore_points
@@ -91,7 +96,7 @@ def _list_own_points(environment: Environment, target: Deployment) -> list[Datab
     return [
         point
         for point in (report.points if report else ())
-        if point.release in (target.reference, *target.aliases) and not point.safety_copy_name
+        if is_own_point(point, target) and not point.safety_copy_name
         if not point.expires_at or datetime.fromisoformat(point.expires_at) > now
     ]
 

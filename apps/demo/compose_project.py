@@ -60,7 +60,7 @@ def deploy_breaking_release(environment: Environment, commander: Person) -> Depl
     """Deploy a good release, then take a point and deploy one that migrates and fails. Return the good one."""
     directory = create_target_directory(settings.DATA_DIR / "runner", JobKind.COMPOSE, COMPOSE_TARGET)
     with edit_project(directory) as project:
-        project.points, project.tables_by_point, project.last_restore = [], {}, None
+        project.points, project.tables_by_point, project.last_swap = [], {}, None
         project.deploy(TABLES, is_broken=False)
     good_release = _observe_release(environment, project.current)
     marking.mark_good(good_release, by=commander, reason="It ran without a fault.")

@@ -22,7 +22,8 @@ class RecoveryOperation(StrEnum):
     TAKE_POINT = "take_restore_point"  # no arguments; its data has the new `point`'s ID
     KEEP_POINTS = "keep_restore_points"  # read-only; `good_release` and `points` replace the earlier values
     READ_POINT_CATALOGUE = "restore_point_catalogue"  # read-only; `point`; the same result as a `catalogue` job
-    RESTORE = "restore"  # those of `rollback`, and `point`, `checksum` and the approved `live_release`
+    # Those of `rollback`, the approved `point`, `checksum`, `live_release` and `previous_restore`, and a `request_id`.
+    RESTORE = "restore"
     START = "start_service"  # `service`
     RESTART = "restart_service"  # `service`
 
@@ -56,9 +57,10 @@ class DatabasePoint:
 
 @dataclass(frozen=True)
 class RestoreProgress:
-    """The latest restore. `safety_copy` is the ID of the displaced database, and is set once the names are swapped.
+    """A restore. `safety_copy` is the ID of the displaced database, and is set once the names are swapped.
 
-    A restore is finished once its release has been started and found healthy.
+    It is finished once a release has been found healthy on the restored database. `previous_restore` is the safety copy
+    of the swap before it. A job swaps only if it names the latest one, so each plan swaps at most once.
     """
 
     point: str
@@ -67,16 +69,31 @@ class RestoreProgress:
     stopped_at: str  # when the application was stopped, or ""
     safety_copy: str
     is_finished: bool
+    previous_restore: str = ""
+    request_id: str = ""  # that of the job that began it
+
+    def awaits_start(self, live_release: str) -> bool:
+        """Return whether only the start of its release remains, and no other release has been deployed since."""
+        return bool(self.safety_copy) and not self.is_finished and live_release in ("", self.release)
+
+    def select_previous_restore(self, point: str, release: str, live_release: str) -> str:
+        """Return the `previous_restore` of a plan that is made after this swap, and either continues or follows it."""
+        is_continued = (point, release) == (self.point, self.release) and self.awaits_start(live_release)
+        return self.previous_restore if is_continued else self.safety_copy
 
 
 @dataclass(frozen=True)
 class RestorePointReport:
-    """The points, newest first, and what the last `KEEP_POINTS` job asked to keep."""
+    """The points, newest first, and what the last `KEEP_POINTS` job asked to keep.
+
+    `last_restore` is the latest attempt, and `last_swap` the latest that swapped.
+    """
 
     points: list[DatabasePoint]
     last_restore: RestoreProgress | None
     good_release: str
     kept_points: list[str]
+    last_swap: RestoreProgress | None = None
 
 
 @dataclass(frozen=True)

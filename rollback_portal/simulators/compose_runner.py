@@ -47,7 +47,7 @@ class SimulatedProject:
     releases: dict[str, dict[str, Any]] = field(default_factory=dict)  # by version, oldest first
     points: list[dict[str, Any]] = field(default_factory=list)  # newest first
     tables_by_point: dict[str, list[str]] = field(default_factory=dict)
-    last_restore: dict[str, Any] | None = None
+    last_swap: dict[str, Any] | None = None  # a simulated restore never fails, so it is also the latest attempt
     good_release: str = ""
     kept_points: list[str] = field(default_factory=list)
 
@@ -73,16 +73,24 @@ class SimulatedProject:
         self.tables_by_point[point_id] = self.tables
         return point
 
-    def restore(self, point_id: str, version: str) -> None:
+    def restore(self, point_id: str, version: str, previous_restore: str, request_id: str) -> None:
+        """Swap at most once for each plan. Raises JobRejectedError."""
+        swap = parse_stored(RestoreProgress, self.last_swap) if self.last_swap else None
+        if swap and (swap.point, swap.release, swap.previous_restore) == (point_id, version, previous_restore):
+            return
+        if previous_restore != (swap.safety_copy if swap else ""):
+            raise JobRejectedError("Another restore has replaced the database since this was planned. Plan it again.")
         copy = self.take_point(is_safety_copy=True)
-        self.last_restore = asdict(RestoreProgress(point_id, version, self.current, copy.taken_at, copy.id, True))
+        self.last_swap = asdict(
+            RestoreProgress(point_id, version, self.current, copy.taken_at, copy.id, True, previous_restore, request_id)
+        )
         self.current, self.tables = version, self.tables_by_point[point_id]
         self.points = [point for point in self.points if point["id"] != point_id or not point["safety_copy_name"]]
 
     def build_status(self) -> dict[str, object]:
         live = self.releases.get(self.current)
         is_failing = live is not None and (live["is_broken"] or not set(live["tables"]) <= set(self.tables))
-        report = ("points", "last_restore", "good_release", "kept_points")
+        report = ("points", "last_swap", "good_release", "kept_points")
         return {
             "current": self.current,
             "detail": f"web runs {self.current}." if live else "",
@@ -92,7 +100,7 @@ class SimulatedProject:
                 {"reference": version, "version": version, "available": True, "created_at": release["created_at"]}
                 for version, release in reversed(self.releases.items())
             ],
-            RESTORE_POINTS_KEY: {name: getattr(self, name) for name in report},
+            RESTORE_POINTS_KEY: {"last_restore": self.last_swap, **{name: getattr(self, name) for name in report}},
         }
 
 
@@ -156,8 +164,8 @@ def _answer(job: Job, project: SimulatedProject) -> dict[str, object]:
         case RecoveryOperation.TAKE_POINT:
             data = {"point": project.take_point().id}
         case RecoveryOperation.RESTORE:
-            project.restore(arguments["point"], arguments["release"])
-            data = {"changed": True, "restore": project.last_restore}
+            project.restore(*(arguments[name] for name in ("point", "release", "previous_restore", "request_id")))
+            data = {"restore": project.last_swap}
         case "rollback":
             project.current = arguments["release"]
         case _:

@@ -67,7 +67,11 @@ def build_catalogue(tables: Tables) -> JobResult:
 
 @dataclass
 class ComposeHost:
-    """`failure` makes the next changing job fail: "capture", "staging", "start" or "lost_result"."""
+    """`failure` makes the next changing job fail.
+
+    It is "capture", or for a restore "staging", "swap", "swap_and_restart" or "recovery", which leave the data
+    unchanged, or "start" or "lost_result", which follow the swap.
+    """
 
     tables: Tables = field(default_factory=lambda: {"orders": [], "sessions": []})
     has_points: bool = True
@@ -113,6 +117,7 @@ class ComposeHost:
             self.changes.append(job.operation)
         match job.operation:
             case "status":
+                self._finish_swap()
                 points = {"restore_points": asdict(self.report)} if self.has_points else {}
                 status = {"current": self.current, "detail": "", "problem": self.problem, "processes": []}
                 return finish(**status, releases=self.releases, **points)
@@ -132,30 +137,70 @@ class ComposeHost:
             case RecoveryOperation.RESTORE:
                 return self._restore(**arguments)
             case "rollback":
-                self.current = arguments["release"]
+                return self._switch(arguments["release"])
         return finish()
 
-    def _restore(self, release, point, checksum, live_release) -> JobResult:
-        failure, self.failure, progress = self.failure, "", self.report.last_restore
-        if not (progress and progress.point == point and progress.safety_copy and not progress.is_finished):
-            source = next((row for row in self.report.points if (row.id, row.checksum) == (point, checksum)), None)
-            if source is None or live_release != self.current:
-                return JobResult(JobStatus.REJECTED, "The point or the live release has changed.")
-            progress = RestoreProgress(point, release, self.current, "", "", is_finished=False)
-            if failure != "staging":
-                copy = self.take_point(is_safety_copy=True)
-                progress = replace(progress, stopped_at=copy.taken_at, safety_copy=copy.id)
-                self.tables, self.current = deepcopy(self.contents[point]), release
-                self.swap_count += 1
-                if source.safety_copy_name:
-                    self.report.points.remove(source)
-        self.problem = "Service web is unhealthy." if failure == "start" else ""
-        progress = replace(progress, is_finished=failure in ("", "lost_result"))
+    def restore_locally(self, release: str, point_id: str) -> JobResult:
+        """Run the administrator's command on the server."""
+        [point], swap = [row for row in self.report.points if row.id == point_id], self.report.last_swap
+        previous_restore = swap.select_previous_restore(point_id, release, self.current) if swap else ""
+        return self._restore(release, point_id, point.checksum, self.current, previous_restore, "")
+
+    def _finish_swap(self) -> None:
+        swap, last_restore = self.report.last_swap, self.report.last_restore
+        if swap and self.current and not self.problem:
+            finished = replace(swap, is_finished=True)
+            last_restore = finished if last_restore == swap else last_restore
+            self.report = replace(self.report, last_swap=finished, last_restore=last_restore)
+
+    def _switch(self, release: str) -> JobResult:
+        """Unlike the runner, this refuses only the release that ran last on the safety copy."""
+        swap = self.report.last_swap
+        if swap and not swap.is_finished and self.problem and release == swap.replaced_release != swap.release:
+            return JobResult(JobStatus.REJECTED, "An unfinished restore has moved the release's database.")
+        self.current, self.problem = release, ""
+        return finish()
+
+    def _restore(self, release, point, checksum, live_release, previous_restore, request_id) -> JobResult:
+        failure, self.failure, swap = self.failure, "", self.report.last_swap
+        if swap and (swap.point, swap.release, swap.previous_restore) == (point, release, previous_restore):
+            if swap.awaits_start(self.current):
+                return self._start(failure)
+            if self.current != release or self.problem:
+                return JobResult(JobStatus.REJECTED, "To restore it again, plan a new restore.")
+            return finish(restore=asdict(swap))
+        source = next((row for row in self.report.points if (row.id, row.checksum) == (point, checksum)), None)
+        if source is None or (live_release, previous_restore) != (self.current, swap.safety_copy if swap else ""):
+            return JobResult(JobStatus.REJECTED, "The point, the live release or the database has changed.")
+        progress = RestoreProgress(point, release, self.current, "", "", False, previous_restore, request_id)
         self.report = replace(self.report, last_restore=progress)
+        if failure == "staging":
+            return JobResult(JobStatus.REJECTED, "The application and its database were not touched.")
+        if failure == "recovery":
+            return JobResult(JobStatus.FINISHED, "A restore was interrupted.", exit_code=1, data={"changed": True})
+        if failure in ("swap", "swap_and_restart"):
+            self.problem = "Service web has exited." if failure == "swap_and_restart" else ""
+            data = {"changed": bool(self.problem), "restore": asdict(progress)}
+            return JobResult(JobStatus.FINISHED, "The data is unchanged.", exit_code=1, data=data)
+        copy = self.take_point(is_safety_copy=True)
+        progress = replace(progress, stopped_at=copy.taken_at, safety_copy=copy.id)
+        self.report = replace(self.report, last_restore=progress, last_swap=progress)
+        self.tables = deepcopy(self.contents[point])
+        self.swap_count += 1
+        if source.safety_copy_name:
+            self.report.points.remove(source)
+        return self._start(failure)
+
+    def _start(self, failure: str) -> JobResult:
+        self.current = self.report.last_swap.release
+        self.problem = "Service web is unhealthy." if failure == "start" else ""
+        self._finish_swap()
         if failure == "lost_result":
             return JobResult(JobStatus.SILENT, "The runner stopped responding.")
-        data = {"changed": bool(progress.safety_copy), "restore": asdict(progress)}
-        return JobResult(JobStatus.FINISHED, self.problem, exit_code=int(not progress.is_finished), data=data)
+        progress = asdict(self.report.last_swap)
+        if self.problem:
+            return JobResult(JobStatus.FINISHED, self.problem, exit_code=1, data={"changed": True, "restore": progress})
+        return finish(restore=progress)
 
 
 @dataclass

@@ -69,6 +69,32 @@ def list_actions(run):
     return [step["action"] for step in load_plan(run)["steps"]]
 
 
+def fail_restore(team, failure):
+    team.host.failure = failure
+    run = team.approve_and_run(team.propose())
+    assert run.state == "needs_operator"
+    return run
+
+
+def retry(team, run):
+    assert team.post(f"/rollbacks/{run.pk}/steps/1/retry", reason="Try again").status_code == 202
+    return team.advance(run)
+
+
+def cancel(team, run):
+    team.post(f"/rollbacks/{run.pk}/cancellation", reason="It does not work")
+    run = team.advance(run)
+    assert run.state == "cancelled"
+    return run
+
+
+def roll_back_and_make_worse(team):
+    run = team.approve_and_run(team.propose(restore_database=False))
+    outcome = RunOutcome(OutcomeVerdict.WORSE, "Every page failed.")
+    Rollback.objects.filter(pk=run.pk).update(stored_outcome=asdict(outcome), is_being_assessed=True)
+    return run
+
+
 def get_error_code(response):
     assert response.status_code >= 400
     return response.json()["code"]
@@ -234,9 +260,7 @@ def test_without_schema_reading_a_failed_rollback_leads_to_the_restore(team):
     team.break_production()
     assert team.get_next_step().advice == "roll_back"
     assert 'name="restore_database"' in get_form(team, "v1")
-    rollback = team.approve_and_run(team.propose(restore_database=False))
-    outcome = RunOutcome(OutcomeVerdict.WORSE, "Every page failed.")
-    Rollback.objects.filter(pk=rollback.pk).update(stored_outcome=asdict(outcome), is_being_assessed=True)
+    rollback = roll_back_and_make_worse(team)
     assert team.approve_and_run(get_run(team.request_undo(rollback))).state == "succeeded"
     team.mark_bad("v2")
     assert team.get_next_step().advice == "restore_database"
@@ -337,9 +361,10 @@ def test_approval_is_bound_to_the_point_and_the_live_release(team, change):
     assert (run.state, team.host.tables, list_losses(run)) == ("needs_operator", NEW_DATA, [])
 
 
-def test_failure_before_the_swap_loses_nothing_and_is_retried(team):
+@pytest.mark.parametrize("failure", ["staging", "swap", "swap_and_restart"])
+def test_failure_before_the_swap_loses_nothing_and_is_retried(team, failure):
     team.break_production()
-    team.host.failure = "staging"
+    team.host.failure = failure
     run = team.approve_and_run(team.propose())
     assert (run.state, list_losses(run)) == ("needs_operator", [])
     assert get_error_code(team.request_undo(run)) == "undo_unavailable"
@@ -366,6 +391,77 @@ def test_failure_after_the_swap_is_retried_or_undone(team, remedy):
         team.vote(undo, person)
     assert team.advance(run).state == "cancelled"
     assert (team.advance(undo).state, team.host.tables, team.host.current) == ("succeeded", NEW_DATA, "v2")
+
+
+def test_undo_of_a_continued_restore_returns_to_the_release_of_the_safety_copy(team):
+    team.break_production()
+    cancel(team, fail_restore(team, "start"))
+    run = team.approve_and_run(team.propose())
+    assert (run.state, run.previous.version, team.host.swap_count) == ("succeeded", "v1", 1)
+    undo = get_run(team.request_undo(run))
+    assert (undo.target.version, "schema_risk" in load_plan(undo)) == ("v2", False)
+    assert (team.approve_and_run(undo).state, team.host.tables, team.host.current) == ("succeeded", NEW_DATA, "v2")
+
+
+def test_undo_is_a_schema_risk_if_the_release_of_the_safety_copy_is_unknown(team):
+    team.break_production()
+    run = team.approve_and_run(team.propose())
+    team.host.report.points[0] = replace(team.host.report.points[0], release="")
+    undo = get_run(team.request_undo(run))
+    assert (undo.target.version, "schema_risk" in load_plan(undo)) == ("v2", True)
+    assert (team.approve_and_run(undo).state, team.host.tables) == ("succeeded", NEW_DATA)
+
+
+def test_retry_does_not_swap_again_after_an_unfinished_undo_on_the_server(team):
+    team.break_production()
+    run = fail_restore(team, "start")
+    team.host.failure = "start"
+    team.host.restore_locally("v2", "p2")
+    run = retry(team, run)
+    assert (run.state, team.host.changes, team.host.tables) == ("needs_operator", ["restore"], NEW_DATA)
+    cancel(team, run)
+    assert (team.approve_and_run(team.propose()).state, team.host.tables) == ("succeeded", OLD_DATA)
+
+
+def test_retry_starts_the_release_after_an_undo_that_did_not_swap(team):
+    team.break_production()
+    run = fail_restore(team, "start")
+    team.host.failure = "staging"
+    team.host.restore_locally("v2", "p2")
+    assert (retry(team, run).state, team.host.swap_count) == ("succeeded", 1)
+
+
+def test_point_is_restored_again_after_its_release_became_healthy_late(team):
+    team.break_production()
+    run = fail_restore(team, "start")
+    team.host.problem = ""
+    cancel(team, run)
+    del team.host.tables["sessions"]
+    team.host.problem = "Service web is unhealthy."
+    run = team.approve_and_run(team.propose())
+    assert (run.state, team.host.tables, team.host.swap_count) == ("succeeded", OLD_DATA, 2)
+
+
+def test_later_swap_ends_the_undo_of_a_plain_rollback(team):
+    team.break_production()
+    rollback = roll_back_and_make_worse(team)
+    run = fail_restore(team, "swap")
+    get_run(team.request_undo(rollback))
+    assert withdraw_obsolete_undos() == 0
+    team.host.failure = "start"
+    run = cancel(team, retry(team, run))
+    assert withdraw_obsolete_undos() == 1
+    assert get_error_code(team.request_undo(rollback)) == "undo_unavailable"
+    assert (team.approve_and_run(get_run(team.request_undo(run))).state, team.host.tables) == ("succeeded", NEW_DATA)
+
+
+def test_run_that_never_swapped_does_not_claim_a_later_safety_copy(team):
+    team.break_production()
+    interrupted = cancel(team, fail_restore(team, "recovery"))
+    assert len(list_losses(interrupted)) == 1  # the runner could not tell whether it had swapped
+    run = team.approve_and_run(team.propose())
+    assert get_error_code(team.request_undo(interrupted)) == "undo_unavailable"
+    assert list_actions(get_run(team.request_undo(run))) == ["restore_release"]
 
 
 def test_lost_result_is_confirmed_by_the_server_and_can_be_undone(team):

@@ -134,8 +134,10 @@ class HostState:
 
 def _parse_points(stored: Mapping[str, Any]) -> RestorePointReport:
     points = [parse_stored(DatabasePoint, point) for point in stored["points"]]
-    last_restore = parse_stored(RestoreProgress, stored["last_restore"]) if stored["last_restore"] else None
-    return parse_stored(RestorePointReport, stored, points=points, last_restore=last_restore)
+    last_restore, last_swap = (
+        parse_stored(RestoreProgress, stored[key]) if stored.get(key) else None for key in ("last_restore", "last_swap")
+    )
+    return parse_stored(RestorePointReport, stored, points=points, last_restore=last_restore, last_swap=last_swap)
 
 
 def _parse_time(text: str | None) -> datetime | None:

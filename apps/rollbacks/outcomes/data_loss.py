@@ -14,7 +14,7 @@ from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.outcomes.changes import CHANGING_KINDS, Outcome, get_changes
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan
-from apps.rollbacks.planning.undo import get_reported_safety_copy
+from apps.rollbacks.planning.undo import get_reported_safety_copy, may_have_swapped
 from apps.rollbacks.states import StepKind, StepState
 from rollback_portal.sdk.contract import Risk
 from rollback_portal.sdk.shared.restore_points import RESTORE_RELEASE
@@ -115,6 +115,8 @@ def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossSt
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
     may_have_run = completed | {position for position, effect in effects.items() if effect != Outcome.UNCHANGED}
     restores = [step for step in steps if step.action == RESTORE_RELEASE.name]  # one can fail after its swap
+    unswapped = {step.position for step in restores if not any(map(may_have_swapped, step.attempts.all()))}
+    may_have_run -= unswapped - completed
     completed |= {step.position for step in restores if get_reported_safety_copy(step.attempts.all())}
     undone = {step.position for step in steps if step.compensated}
 

@@ -13,7 +13,7 @@ from apps.rollbacks.outcomes.data_loss import list_loss_statuses, list_planned_r
 from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_changes import format_names
-from apps.rollbacks.planning.undo import can_undo, find_safety_copy
+from apps.rollbacks.planning.undo import can_undo, find_safety_copy, find_undo_target
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 from rollback_portal.sdk.shared.restore_points import get_point_time
@@ -79,10 +79,11 @@ def find_open_undo(run: Rollback) -> Rollback | None:
 
 def describe_undo(run: Rollback) -> str:
     """Say what failed on the release that an undo restores, and which of the run's changes stay."""
-    assert run.previous is not None
+    target = find_undo_target(run)
+    assert target is not None
     failing = run.outcome.failing_before if run.outcome else ()
     fault = f", where {format_names(failing)} failed before the {run.purpose.noun}" if failing else ""
-    sentences = [f"Undoing returns to {run.previous.version}{fault}."]
+    sentences = [f"Undoing returns to {target.version}{fault}."]
     plan = load_plan(run)
     steps = list(run.steps.prefetch_related("attempts"))
     traffic_positions = {

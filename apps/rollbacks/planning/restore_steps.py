@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.databases.restore_points import assess_point, find_fitting_point
+from apps.databases.restore_points import assess_point, find_fitting_point, is_own_point
 from apps.playbooks.definition import ActionStep, Definition, OnFailure, restores_release
 from apps.releases.tracking import is_ahead_of
 from apps.rollbacks.models import Finding
@@ -19,7 +19,7 @@ from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
 from apps.rollbacks.planning.steps import sketch_steps
-from rollback_portal.sdk.shared.restore_points import POINT, RESTORE_RELEASE, TAKE_RESTORE_POINT
+from rollback_portal.sdk.shared.restore_points import POINT, RESTORE_RELEASE, TAKE_RESTORE_POINT, find_point
 
 POLICY_NAME = "Restoring a point requires approval"
 FINDING_CODE = "restore_point"
@@ -115,8 +115,10 @@ def describe_restore_step(
         f"The application stops while the databases are swapped and {version} starts.",
         "Uploads, queues and sent messages are not restored. Accounts and tokens that were deleted since then return.",
     ]
-    if not proposal_input.undoes_id:  # an undo returns a release to the very database that it ran with
-        point = assess_point(proposal_input.environment, proposal_input.target, str(spec["parameters"][POINT.name]))
+    environment, point_id = proposal_input.environment, str(spec["parameters"][POINT.name])
+    safety_copy = find_point(environment.host_state.restore_points, point_id) if proposal_input.undoes_id else None
+    if not (safety_copy and is_own_point(safety_copy, proposal_input.target)):  # else it ran with that very database
+        point = assess_point(environment, proposal_input.target, point_id)
         if point is None:
             spec["point_risk"] = f"It is unknown whether {version} is compatible with the restored database"
         elif point.breaking_names:

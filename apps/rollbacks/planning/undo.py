@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from datetime import datetime
 from uuid import UUID
 
-from django.db.models import QuerySet, Subquery, Value
+from django.db.models import Q, QuerySet, Subquery, Value
 from django.db.models.functions import Coalesce
 
 from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.databases.evidence import Gap
+from apps.databases.restore_points import is_own_point
 from apps.deployments.events import MARKED_GOOD, VERIFIED
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.duplicates import get_survivor
@@ -35,7 +37,7 @@ from apps.timeline.clock_corrections import corrected_time
 from rollback_portal.runner.recovery_protocol import DatabasePoint
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT, HOLD_RELEASES, PROMOTE
-from rollback_portal.sdk.shared.restore_points import SAFETY_COPY_KEY, find_point, find_progress
+from rollback_portal.sdk.shared.restore_points import SAFETY_COPY_KEY, find_point
 
 MANUAL_PROMOTION = Condition("releases.by_hand")
 
@@ -69,13 +71,35 @@ def can_undo(run: Rollback) -> PermissionResult:
 def explain_obsolete_undo(run: Rollback) -> str:
     """Return why there is no longer anything that an undo of the run could return to or repair, or ""."""
     if find_restore_step(load_plan(run)["steps"]) is None:
-        return "" if run.is_still_worse else f"The failure after {run.reference} ended, or the release changed."
-    if find_safety_copy(run) is None or run.previous is None:
+        if not run.is_still_worse:
+            return f"The failure after {run.reference} ended, or the release changed."
+        return f"A restore has replaced the database since {run.reference}." if _has_later_swap(run) else ""
+    if find_safety_copy(run) is None or find_undo_target(run) is None:
         return f"The server reports no safety copy from {run.reference} with a known release."
     periods = run.environment.live_periods.filter(started_at__gte=run.first_call_at).select_related("deployment")
     if not all(run.is_target(period.deployment) for period in periods):
         return f"Another release has gone live since {run.reference}."
     return ""
+
+
+def _has_later_swap(run: Rollback) -> bool:
+    report = run.environment.host_state.restore_points
+    if report is None or report.last_swap is None or run.first_call_at is None:
+        return False
+    return datetime.fromisoformat(report.last_swap.stopped_at) > run.first_call_at
+
+
+def find_undo_target(run: Rollback) -> Deployment | None:
+    """Return the release that ran on the run's safety copy, if that is known, and otherwise the one that it replaced.
+
+    They differ if the run only continued an earlier run's restore, whose target was already live.
+    """
+    safety_copy, previous = find_safety_copy(run), run.previous
+    if safety_copy is None or not safety_copy.release or (previous and is_own_point(safety_copy, previous)):
+        return previous
+    deployments = run.environment.deployments.order_by("-deployed_at")
+    is_named = Q(reference=safety_copy.release) | Q(aliases__contains=[safety_copy.release])
+    return deployments.filter(is_named).first() or previous
 
 
 def find_safety_copy(run: Rollback) -> DatabasePoint | None:
@@ -85,16 +109,26 @@ def find_safety_copy(run: Rollback) -> DatabasePoint | None:
         return None
     attempts = list(Attempt.objects.filter(rollback=run, position=spec["position"]))
     copy_id = get_reported_safety_copy(attempts)
-    is_result_lost = not copy_id and any(row.state in POSSIBLY_APPLIED_STATES or row.is_partial for row in attempts)
-    if is_result_lost and (progress := find_progress(report, spec["parameters"])):
-        copy_id = progress.safety_copy
+    swap = report.last_swap if report else None
+    if not copy_id and swap and any(row.idempotency_key == swap.request_id for row in attempts):  # its result was lost
+        copy_id = swap.safety_copy
     return find_point(report, copy_id)
 
 
 def get_reported_safety_copy(attempts: Iterable[Attempt]) -> str:
     """Return the safety copy's ID from the results of a restore, or "" if none has reported a swap."""
-    ids = (attempt.evidence.get("evidence", {}).get(SAFETY_COPY_KEY) for attempt in attempts)
-    return next(filter(None, ids), "")
+    return next(filter(None, map(_get_safety_copy_id, attempts)), "")
+
+
+def may_have_swapped(attempt: Attempt) -> bool:
+    """A restore that leaves the application stopped is a partial change, even if it reports that it did not swap."""
+    return (attempt.state in POSSIBLY_APPLIED_STATES or attempt.is_partial) and _get_safety_copy_id(attempt) != ""
+
+
+def _get_safety_copy_id(attempt: Attempt) -> str | None:
+    """Return "" if the runner reported that it did not swap, and None if it did not say."""
+    copy_id: str | None = attempt.evidence.get("evidence", {}).get(SAFETY_COPY_KEY)
+    return copy_id
 
 
 def require_undoable(run: Rollback) -> None:

@@ -16,7 +16,7 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.flags import find_open_restoration
 from apps.rollbacks.outcomes.worse import find_open_undo
-from apps.rollbacks.planning.undo import explain_obsolete_undo, require_undoable
+from apps.rollbacks.planning.undo import explain_obsolete_undo, find_undo_target, require_undoable
 from apps.rollbacks.proposals.proposing import PreparedProposal, prepare, propose
 from apps.rollbacks.proposals.withdrawal import withdraw_proposal
 from apps.rollbacks.states import RollbackState
@@ -27,12 +27,13 @@ def prepare_undo(run: Rollback, *, by: Person, request_reason: str = "") -> Prep
     permissions.may_propose(by, run).raise_if_denied()
     run.environment = poll_host_now(run.environment)
     require_undoable(run)
-    assert run.previous is not None
+    target = find_undo_target(run)
+    assert target is not None
     return prepare(
         get_survivor(run.incident),
         by=by,
         revision=run.revision,
-        target=run.previous,
+        target=target,
         inputs=run.inputs,
         environment=run.environment,
         reason=f"{run.reference} made things worse." if run.made_worse else f"It undoes {run.reference}.",

@@ -29,6 +29,7 @@ from rollback_portal.sdk.runners import (
     JobResult,
     JobStatus,
     RecoveryOperation,
+    RestoreProgress,
 )
 from rollback_portal.sdk.shared import runner_jobs
 from rollback_portal.sdk.shared.action_handler import ActionHandler
@@ -105,7 +106,7 @@ class RestoringHost(RunnerHostingProvider):
             message = f"{result.message} No restore point was taken. Retry, or skip this step to deploy without one."
             return replace(rejected_outcome(message.strip(), needs_operator=True), evidence=evidence)
         progress = result.data.get("restore")
-        if isinstance(progress, Mapping) and progress.get("safety_copy"):
+        if isinstance(progress, Mapping) and "safety_copy" in progress:
             evidence[SAFETY_COPY_KEY] = sanitise_text(progress["safety_copy"])
         if result.exit_code != 0 and result.data.get("changed") is False:
             outcome = rejected_outcome(result.message or "The restore failed without a change.", needs_operator=True)
@@ -131,10 +132,11 @@ class RestoringHost(RunnerHostingProvider):
         if point is None:  # `preview_data_loss` refuses it, and an older runner would reject the preflight
             return ResolvedParameters()
         resolved = self._review_switch(access, call)
+        swap, release = _get_last_swap(status), status.resolve(call.parameters[DEPLOYMENT.name])
         binding = {
             CHECKSUM.name: point.checksum,
             LIVE_RELEASE.name: status.current,
-            PREVIOUS_RESTORE.name: _get_finished_restore(status),
+            PREVIOUS_RESTORE.name: swap.select_previous_restore(point.id, release, status.current) if swap else "",
         }
         return replace(resolved, parameters={**resolved.parameters, **binding})
 
@@ -143,7 +145,8 @@ class RestoringHost(RunnerHostingProvider):
     ) -> Observation:
         """The release can be live without the restore, so only the runner's record of this restore proves it."""
         status, now = self._fetch_status(access), datetime.now(UTC)
-        identity = {"live": status.current, "restore": _get_finished_restore(status)}
+        swap = _get_last_swap(status)
+        identity = {"live": status.current, "restore": swap.safety_copy if swap else ""}
         progress = find_progress(status.restore_points, call.parameters)
         if progress is None or not progress.safety_copy:
             return Observation(
@@ -161,8 +164,10 @@ class RestoringHost(RunnerHostingProvider):
         return Observation(state, summary, identity, as_of=now, is_partial=state is ObservedState.OTHER)
 
     def _restore(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
-        binding = {parameter.name: call.parameters.get(parameter.name, "") for parameter in (CHECKSUM, LIVE_RELEASE)}
-        return self._run_job(access, call, attempt, RecoveryOperation.RESTORE, self.build_arguments(call) | binding)
+        names = (CHECKSUM.name, LIVE_RELEASE.name, PREVIOUS_RESTORE.name)
+        binding = {name: call.parameters.get(name, "") for name in names}
+        arguments = {**self.build_arguments(call), **binding, "request_id": attempt.idempotency_key}
+        return self._run_job(access, call, attempt, RecoveryOperation.RESTORE, arguments)
 
     def _take_point(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         return self._run_job(access, call, attempt, RecoveryOperation.TAKE_POINT, {})
@@ -173,16 +178,14 @@ def _get_refusal(status: TargetStatus, call: ActionCall, point: DatabasePoint | 
         return NO_CONSENT_MESSAGE
     progress = find_progress(status.restore_points, call.parameters)
     if progress and progress.is_finished:  # sending it again would remove what has been written since
-        return f"The restore has finished. {status.summary} Retry once the release is healthy, or undo the run."
+        return f"The restore has finished. {status.summary} Retry once its release is healthy, or undo or cancel."
     if point is None and not (progress and progress.safety_copy):  # after the swap, the point is no longer needed
         return f"The server has no restore point “{call.parameters[POINT.name]}”. Propose the run again."
     return ""
 
 
-def _get_finished_restore(status: TargetStatus) -> str:
-    """Identify the latest restore by its safety copy, unless it is unfinished, so that a new plan may continue it."""
-    progress = status.restore_points.last_restore if status.restore_points else None
-    return progress.safety_copy if progress and progress.is_finished else ""
+def _get_last_swap(status: TargetStatus) -> RestoreProgress | None:
+    return status.restore_points.last_swap if status.restore_points else None
 
 
 def _observe_capture(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:

@@ -150,11 +150,18 @@ class ComposeTarget:
         """Report the status. The service runs this when it starts and at every poll, so it also recovers a restore."""
         recovery_error = recovery.try_recovery(Project(self.settings, context), waits=False)
         project = CachedProject(self.settings, context, self.status_cache)
+        store = PointStore(context.state_directory)
+        swap = store.read_if_intact().unfinished_swap  # read first, so that the health below is from after the swap
         state, data = read_status(project, self.keep_releases, may_record=not recovery_error)
         data["unfinished_release"] = read_unfinished_release(context.state_directory) if self.after_switch else ""
         if recovery_error and not data["is_switching"]:
             data["problem"] = context.mask(recovery_error)
-        store = PointStore(context.state_directory)
+        if swap and data["current"] and not data["problem"] and data["unfinished_release"] != data["current"]:
+            try:
+                with store.edit() as index:
+                    index.finish_swap(swap)
+            except (JobRejectedError, OSError) as error:
+                data["warnings"].append(f"The last restore is not recorded as finished. {error}")
         try:
             store.delete_expired()  # also once the consent is withdrawn
         except (JobRejectedError, OSError) as error:

@@ -196,7 +196,17 @@ def _add_restore(plan: LocalPlan, status: LocalStatus, point: DatabasePoint | No
             name = status.get_release_name(point.release) or "an unknown release"
             changes.append(f"Warning: This point has the data of {name}, not of {plan.release.name}.")
     live_release = status.current.reference if status.current else ""
-    arguments = {**plan.arguments, "checksum": point.checksum if point else "", "live_release": live_release}
+    previous_restore = ""
+    if swap := status.last_swap:
+        previous_restore = swap.select_previous_restore(
+            str(plan.arguments["point"]), plan.release.reference, live_release
+        )
+    arguments = {
+        **plan.arguments,
+        "checksum": point.checksum if point else "",
+        "live_release": live_release,
+        "previous_restore": previous_restore,
+    }
     return replace(plan, changes=changes, arguments=arguments, operation=RecoveryOperation.RESTORE)
 
 

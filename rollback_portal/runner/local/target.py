@@ -83,6 +83,7 @@ class LocalStatus:
     problem: str
     warnings: Sequence[str]
     points: Sequence[DatabasePoint] = ()
+    last_swap: RestoreProgress | None = None
 
     def find_point(self, name: str) -> DatabasePoint | None:
         """Return the restore point or safety copy with this ID or name."""
@@ -164,15 +165,12 @@ class LocalTarget:
         if not problem and reference and data.get("unfinished_release") == reference:
             problem = "The after_switch command has not succeeded for this release."
         report = data.get(RESTORE_POINTS_KEY) or {}
-        if (values := report.get("last_restore")) and values["safety_copy"] and not values["is_finished"]:
-            restore = parse_stored(RestoreProgress, values)
-            if reference in ("", restore.release):
-                command = format_restore_command(restore.release, restore.point)
-                warnings.append(
-                    f"The database was restored, but its release was not verified. To finish, run “{command}”."
-                )
+        swap = parse_stored(RestoreProgress, report["last_swap"]) if report.get("last_swap") else None
+        if swap and swap.awaits_start(reference):
+            command = format_restore_command(swap.release, swap.point)
+            warnings.append(f"The database was restored, but its release was not verified. To finish, run “{command}”.")
         points = [parse_stored(DatabasePoint, values) for values in report.get("points", ())]
-        return LocalStatus(releases, current, data["detail"], problem, warnings, points)
+        return LocalStatus(releases, current, data["detail"], problem, warnings, points, swap)
 
     def plan_switch(
         self,

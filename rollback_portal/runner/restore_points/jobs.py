@@ -24,7 +24,8 @@ from rollback_portal.runner.restore_points.store import PointStore
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
 
 POINT_OPERATIONS = frozenset(RecoveryOperation) - {RecoveryOperation.START, RecoveryOperation.RESTART}
-RESTORE_ARGUMENTS = {"point", "checksum", "live_release"}  # besides those of a switch
+APPROVED_ARGUMENTS = ("checksum", "live_release", "previous_restore")
+RESTORE_ARGUMENTS = {"point", "request_id", *APPROVED_ARGUMENTS}  # besides those of a switch
 DEFAULT_MAX_MEGABYTES, DEFAULT_TIMEOUT_SECONDS = 2048, 900.0
 
 
@@ -59,10 +60,11 @@ class RestorePoints:
         ):
             restore = partial(Restore, switcher, self.database, self.timeout_seconds)
             if job.operation == "preflight":
-                return read(lambda context: restore(RestoreRequest(switch, point, None, None), context).run_preflight())
-            request = RestoreRequest(switch, point, arguments.get("checksum"), arguments.get("live_release"))
-            is_bound = isinstance(request.checksum, str) and isinstance(request.live_release, str)
+                return read(lambda context: restore(RestoreRequest(switch, point), context).run_preflight())
+            is_bound = all(isinstance(arguments.get(name), str) for name in APPROVED_ARGUMENTS)
             if job.operation == RecoveryOperation.RESTORE and is_bound:
+                approved = {name: str(arguments[name]) for name in APPROVED_ARGUMENTS}
+                request = RestoreRequest(switch, point, **approved, request_id=str(arguments.get("request_id", "")))
                 seconds = self.support.timeout_seconds
                 return PreparedJob(
                     lambda context: restore(request, context).execute(), read_only=False, timeout_seconds=seconds

@@ -63,6 +63,8 @@ class RestoreRecord:
     is_swapped: bool = False
     is_settled: bool = False
     is_finished: bool = False
+    previous_restore: str = ""
+    request_id: str = ""
 
     @property
     def progress(self) -> RestoreProgress:
@@ -73,11 +75,16 @@ class RestoreRecord:
             stopped_at=self.cutover.stopped_at if self.cutover else "",
             safety_copy=self.safety_copy.id if self.is_swapped else "",
             is_finished=self.is_finished,
+            previous_restore=self.previous_restore,
+            request_id=self.request_id,
         )
 
-    def awaits_start(self, live_release: str) -> bool:
-        """Return whether only the start of its release remains, and no other release has been deployed since."""
-        return self.is_swapped and not self.is_finished and live_release in ("", self.release)
+    def has_displaced(self, release: str, live_at: str) -> bool:
+        """Return whether a release's database is now the safety copy. `live_at` is when it last went live, or ""."""
+        if release in (self.release, self.point.release):
+            return False
+        start, end = (datetime.fromisoformat(point.taken_at) for point in (self.point, self.safety_copy))
+        return release == self.safety_copy.release or (bool(live_at) and start < datetime.fromisoformat(live_at) < end)
 
 
 @dataclass
@@ -101,6 +108,14 @@ class PointIndex:
     def unsettled_restore(self) -> RestoreRecord | None:
         return self.last_restore if self.last_restore and not self.last_restore.is_settled else None
 
+    @property
+    def unfinished_swap(self) -> RestoreRecord | None:
+        return self.last_swap if self.last_swap and not self.last_swap.is_finished else None
+
+    @property
+    def last_swap_id(self) -> str:
+        return self.last_swap.safety_copy.id if self.last_swap else ""
+
     def list_points(self, database: Database) -> list[StoredPoint]:
         """Return the points that can be restored, newest first."""
         return [point for point in reversed(self.points) if point.database == database and not point.has_expired]
@@ -114,13 +129,22 @@ class PointIndex:
             replaced_ids = (restore.safety_copy.id, restore.point.id if restore.point.safety_copy_name else "")
             self.points = [*(point for point in self.points if point.id not in replaced_ids), restore.safety_copy]
 
+    def finish_swap(self, swap: RestoreRecord) -> None:
+        """Mark a swap as finished, without replacing the record of any restore that has begun since."""
+        if self.last_swap == swap:
+            self.last_swap = replace(swap, is_finished=True)
+        if self.last_restore == swap:
+            self.last_restore = replace(swap, is_finished=True)
+
     def set_schema_digest(self, point_id: str, digest: str) -> None:
         self.points = [replace(point, schema_digest=digest) if point.id == point_id else point for point in self.points]
 
     def build_report(self, database: Database) -> RestorePointReport:
         points = [parse_stored(DatabasePoint, asdict(point)) for point in self.list_points(database)]
-        progress = self.last_restore.progress if self.last_restore else None
-        return RestorePointReport(points, progress, self.good_release, self.kept_points)
+        last_restore, last_swap = (
+            record.progress if record else None for record in (self.last_restore, self.last_swap)
+        )
+        return RestorePointReport(points, last_restore, self.good_release, self.kept_points, last_swap)
 
 
 def generate_point_id(now: datetime) -> str:

@@ -50,15 +50,18 @@ def require_recovery(project: Project, *, waits: bool) -> None:
 
 
 def require_own_database(rollback: Rollback) -> None:
-    """Reject a plain switch to the release whose database an unfinished restore has displaced."""
-    restore = PointStore(rollback.project.context.state_directory).read_if_intact().last_swap
-    if not restore or not restore.awaits_start(rollback.live_reference) or not rollback.project_state.problem:
+    """Reject a plain switch to a release whose database an unfinished restore has moved to a safety copy."""
+    index = PointStore(rollback.project.context.state_directory).read_if_intact()
+    restore, release = index.unfinished_swap, rollback.release
+    if not restore or not rollback.project_state.problem:
         return
-    if rollback.release.reference == restore.safety_copy.release != restore.release:
-        command = format_restore_command(restore.safety_copy.release, restore.safety_copy.id)
+    has_copy = any(point.id == restore.safety_copy.id for point in index.points)
+    if has_copy and restore.has_displaced(release.reference, release.live_at):
+        command = format_restore_command(release.reference, restore.safety_copy.id)
         raise JobRejectedError(
-            f"An unfinished restore has moved the database of {rollback.release.version} to "
-            f"{restore.safety_copy.safety_copy_name}. To return to both, undo the restore, or run “{command}”."
+            f"An unfinished restore has moved the database of {release.version} to "
+            f"{restore.safety_copy.safety_copy_name}. To get that database back, undo the restore, or run “{command}”. "
+            "To keep the restored one, select an older release or deploy a fix."
         )
 
 

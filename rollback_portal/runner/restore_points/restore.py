@@ -42,12 +42,14 @@ from rollback_portal.text import join_names
 
 @dataclass(frozen=True)
 class RestoreRequest:
-    """`checksum` and `live_release` are what was approved, and are None in a preflight."""
+    """`checksum`, `live_release` and `previous_restore` are what was approved, and are None in a preflight."""
 
     switch: SwitchRequest
     point: str
-    checksum: str | None
-    live_release: str | None
+    checksum: str | None = None
+    live_release: str | None = None
+    previous_restore: str | None = None
+    request_id: str = ""
 
 
 class Restore:
@@ -72,19 +74,18 @@ class Restore:
     def run_preflight(self) -> JobResult:
         notes: list[list[str]] = []
         mismatches: list[str] = []
-        tokens: list[str] = []
 
         def plan() -> Rollback:
             recovery.require_recovery(self.project, waits=False)
             rollback = self._plan()
             earlier = self._find_earlier_swap(rollback)
-            if earlier and earlier.awaits_start(rollback.live_reference):
-                notes.append(["ok", f"{_describe_swap(earlier)} Only the start of {rollback.release.version} remains."])
+            if earlier and earlier.progress.awaits_start(rollback.live_reference):
+                remainder = f"This only starts {rollback.release.version}, and does not restore the point again."
+                notes.append(["warning", f"{_describe_swap(earlier)} {remainder}"])
             else:
                 self._check(rollback)
                 if earlier:
                     notes.append(["warning", f"{_describe_swap(earlier)} This restores the same point again."])
-                    tokens.append(_get_repeat_token(earlier))
             notes.extend(["warning", warning] for warning in _list_job_warnings(rollback))
             mismatches.extend(
                 f"{service} is not part of {rollback.release.version}, and starts on its current image with the "
@@ -94,11 +95,7 @@ class Restore:
             return rollback
 
         result = run_preflight(plan, self.context)
-        additions: dict[str, Sequence[object]] = {
-            "notes": notes,
-            "mismatches": mismatches,
-            "definition_changes": tokens,
-        }
+        additions: dict[str, Sequence[object]] = {"notes": notes, "mismatches": mismatches}
         return replace(result, data={**result.data, **{key: [*result.data[key], *additions[key]] for key in additions}})
 
     def execute(self) -> JobResult:
@@ -108,9 +105,9 @@ class Restore:
             rollback = self._plan()
             require_reviewed(rollback, self.request.switch)
             earlier = self._find_earlier_swap(rollback)
-            if earlier and earlier.awaits_start(rollback.live_reference):
-                return self._finish(earlier, self.switcher.execute(rollback, self.request.switch))
-            if earlier and _get_repeat_token(earlier) not in self.request.switch.definition_changes:
+            if earlier and earlier.previous_restore == self.request.previous_restore:  # it is this plan's swap
+                if earlier.progress.awaits_start(rollback.live_reference):
+                    return self._finish(earlier, self.switcher.execute(rollback, self.request.switch))
                 if rollback.live_reference != earlier.release or rollback.project_state.problem:
                     raise JobRejectedError(f"{_describe_swap(earlier)} To restore it again, plan a new restore.")
                 message = "This restore had already finished, and was not repeated."
@@ -159,6 +156,8 @@ class Restore:
     def _check(self, rollback: Rollback) -> tuple[StoredPoint, DatabaseFacts]:
         """Return the point, and the facts about the live database. Raises JobRejectedError."""
         self._require_approved_release(rollback)
+        if self.request.previous_restore not in (None, self.store.read().last_swap_id):
+            raise JobRejectedError("Another restore has replaced the database since this was planned. Plan it again.")
         point = find_point(self.store, self.database, self.request.point)
         if self.request.checksum not in (None, point.checksum):
             raise JobRejectedError(
@@ -197,7 +196,15 @@ class Restore:
             database_bytes=facts.size_bytes,
         )
         staging_name = "" if point.safety_copy_name else build_database_name(self.database, STAGING_LABEL, copy_id)
-        restore = RestoreRecord(rollback.config.name, point, rollback.release.reference, safety_copy, staging_name)
+        restore = RestoreRecord(
+            project_name=rollback.config.name,
+            point=point,
+            release=rollback.release.reference,
+            safety_copy=safety_copy,
+            staging_name=staging_name,
+            previous_restore=self.store.read().last_swap_id,
+            request_id=self.request.request_id,
+        )
         try:
             self.store.record(restore)
         except OSError as error:
@@ -262,13 +269,17 @@ class Restore:
         restore = self.store.read().last_restore or restore
         if restore.is_swapped:
             return self._finish(restore, JobResult(JobStatus.FINISHED, f"The application is stopped. {reason}"))
-        if restore.is_settled and not restore.cutover:
+        if not restore.cutover:
             raise JobRejectedError(f"{reason} The application and its database were not touched.")
-        if restore.is_settled and restore.cutover:
-            reason += f" The data is unchanged. {self._describe_stopped_services(restore, restore.cutover)}"
-        return JobResult(JobStatus.FINISHED, reason, 1, data={"changed": True, "restore": asdict(restore.progress)})
+        if not restore.is_settled:  # only the server knows whether it has swapped, so there is no progress to report
+            return JobResult(JobStatus.FINISHED, reason, 1, data={"changed": True})
+        outage = self._describe_stopped_services(restore, restore.cutover)
+        message = f"{reason} The data is unchanged. {outage or 'The application was started again.'}"
+        data = {"changed": bool(outage), "restore": asdict(restore.progress)}
+        return JobResult(JobStatus.FINISHED, message, 1, data=data)
 
     def _describe_stopped_services(self, restore: RestoreRecord, cutover: Cutover) -> str:
+        """Return "" if every service of the application is running."""
         try:
             containers = recovery.list_containers(recovery.create_cleanup_project(self.project), restore)
         except JobRejectedError as error:
@@ -276,7 +287,7 @@ class Restore:
         stopped = [name for name in cutover.services if not any(item.is_active for item in containers.get(name, ()))]
         if stopped:
             return f"Not running: {join_names(stopped)}. Retry the restore, or run “docker compose up -d”."
-        return "The application was started again."
+        return ""
 
     def _finish(self, restore: RestoreRecord, switch_result: JobResult) -> JobResult:
         message, data = f"{_describe_swap(restore)} {switch_result.message}", dict(switch_result.data)
@@ -296,11 +307,6 @@ def find_point(store: PointStore, database: Database, point_id: str) -> StoredPo
         if point.id == point_id:
             return point
     raise JobRejectedError("The server does not have this restore point, or it has expired. Select another point.")
-
-
-def _get_repeat_token(restore: RestoreRecord) -> str:
-    """Return the token of a plan that was made after this restore. It tells a new restore from a repeated job."""
-    return f"after-restore-{restore.safety_copy.id}"
 
 
 def _describe_swap(restore: RestoreRecord) -> str:

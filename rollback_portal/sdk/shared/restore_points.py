@@ -25,7 +25,7 @@ from rollback_portal.sdk.shared.runner_catalogues import parse_response
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_POINTS = 100
-SAFETY_COPY_KEY = "safety_copy"  # in the evidence of a restore that has swapped: the copy's ID
+SAFETY_COPY_KEY = "safety_copy"  # in a restore's evidence: the copy's ID, or "" if it is known not to have swapped
 POINT = Parameter("point", "Restore point", help="The ID of a restore point or a safety copy on the server.")
 CHECKSUM = Parameter("checksum", "Approved checksum", required=False, help="Set during planning: that of the point.")
 LIVE_RELEASE = Parameter(
@@ -35,7 +35,7 @@ PREVIOUS_RESTORE = Parameter(
     "previous_restore",
     "Previous restore",
     required=False,
-    help="Set during planning: the safety copy of the last finished restore.",
+    help="Set during planning: the safety copy of the swap before this one.",
 )
 RESTORE_RELEASE = replace(
     ROLLBACK,
@@ -77,12 +77,17 @@ def parse_report(data: Mapping[str, Any] | None) -> RestorePointReport | None:
         last_restore=_parse_progress(data["last_restore"]) if data["last_restore"] else None,
         good_release=sanitise_text(data["good_release"]),
         kept_points=[sanitise_text(point_id) for point_id in data["kept_points"][:MAX_POINTS]],
+        last_swap=_parse_progress(data["last_swap"]) if data.get("last_swap") else None,
     )
 
 
 def _parse_progress(data: Mapping[str, Any]) -> RestoreProgress:
-    names = ("point", "release", "replaced_release", "stopped_at", "safety_copy")
-    return RestoreProgress(**{name: sanitise_text(data[name]) for name in names}, is_finished=bool(data["is_finished"]))
+    names = ("point", "release", "replaced_release", "safety_copy", "previous_restore", "request_id")
+    return RestoreProgress(
+        **{name: sanitise_text(data[name]) for name in names},
+        stopped_at=_normalise_time(data["stopped_at"]) if data["stopped_at"] else "",
+        is_finished=bool(data["is_finished"]),
+    )
 
 
 def _parse_point(data: Mapping[str, Any]) -> DatabasePoint:
@@ -114,12 +119,12 @@ def find_point(report: RestorePointReport | None, point_id: object) -> DatabaseP
 
 
 def find_progress(report: RestorePointReport | None, parameters: Mapping[str, object]) -> RestoreProgress | None:
-    """Return the server's latest restore if it is that of a planned call, and not an earlier one of the same point."""
-    progress = report.last_restore if report else None
-    if progress is None or not parameters.get(CHECKSUM.name) or progress.point != parameters[POINT.name]:
+    """Return the server's latest swap or attempt if it is the one that a call plans. Another run may have made it."""
+    if report is None or not parameters.get(CHECKSUM.name):
         return None
-    is_earlier = progress.safety_copy and progress.safety_copy == parameters.get(PREVIOUS_RESTORE.name)
-    return None if is_earlier else progress
+    planned = (parameters[POINT.name], parameters.get(PREVIOUS_RESTORE.name, ""))
+    restores = filter(None, (report.last_swap, report.last_restore))
+    return next((restore for restore in restores if (restore.point, restore.previous_restore) == planned), None)
 
 
 def read_point_catalogue(access: ConnectionConfig, point_id: str) -> CatalogueSnapshot:

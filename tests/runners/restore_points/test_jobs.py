@@ -12,7 +12,7 @@ from tests.runners.support.shop import Shop
 
 POINTS = {"service": "db", "name": "shop"}
 CONSENT = {"restore_points": POINTS, "allow_restart": True}
-RESTORE = {"release": "1.0", "point": "1", "checksum": "0", "live_release": ""}
+RESTORE = {"release": "1.0", "point": "1", "checksum": "0", "live_release": "", "previous_restore": ""}
 JOBS = [
     ("take_restore_point", {}, False),
     ("keep_restore_points", {"good_release": "", "points": []}, True),

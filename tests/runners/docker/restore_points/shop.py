@@ -22,6 +22,7 @@ from rollback_portal.distribution import ROOT
 from rollback_portal.instance.binaries import ensure_database_binaries
 from rollback_portal.instance.privileges import DatabaseUser
 from rollback_portal.runner.protocol import JobKind
+from rollback_portal.runner.recovery_protocol import RestoreProgress
 from tests.compose.engine import PrivateEngine
 from tests.runners.docker.host import TeamProject, build_service
 from tests.runners.fake_portal import FakePortal
@@ -221,7 +222,10 @@ class Shop:
         """Return the arguments of a restore, without a preflight."""
         status = self.fetch_status()
         [checksum] = [entry["checksum"] for entry in status["restore_points"]["points"] if entry["id"] == point]
-        return {"point": point, "checksum": checksum, "release": release, "live_release": status["current"]}
+        swap, live_release = status["restore_points"]["last_swap"], status["current"]
+        previous = RestoreProgress(**swap).select_previous_restore(point, release, live_release) if swap else ""
+        binding = {"checksum": checksum, "live_release": live_release, "previous_restore": previous}
+        return {"point": point, "release": release, **binding}
 
     def intercept(self, moment: str, pattern: str, action: str = "") -> None:
         """Run a shell command before or after the runner's next matching Docker call. By default, kill the runner."""

@@ -122,7 +122,7 @@ def test_killed_undo_and_cancelled_restore_keep_both_databases(shop):
     shop.portal.stop_reason = "Cancelled."
     result = shop.wait_for(job_id)
     shop.portal.stop_reason = ""
-    assert (result["exit_code"], result["data"]["changed"], result["data"]["restore"]["safety_copy"]) == (1, True, "")
+    assert (result["exit_code"], result["data"]["changed"], result["data"]["restore"]["safety_copy"]) == (1, False, "")
     assert wait_until(lambda: shop.order("cancelled"), interval=0.3) == "2"
 
     undo = shop.approve(shop.succeed("restore", **restore)["restore"]["safety_copy"], second)

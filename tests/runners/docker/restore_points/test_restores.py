@@ -8,6 +8,8 @@ import zlib
 import pytest
 
 from apps.portal.views.client_zipapp import build_archive
+from rollback_portal.runner.compose.project import Role
+from rollback_portal.runner.compose.state import ROLE_HEADINGS
 from rollback_portal.runner.system.locks import lock_target
 from tests.compose.engine_specs import CURRENT_DOCKER, SYSTEM_DOCKER
 from tests.runners.docker.database_runner import Runner
@@ -45,7 +47,11 @@ def test_only_the_approved_restore_runs_and_it_can_be_repeated_after_an_undo(sho
     properties = shop.query(PROPERTIES)
     point, second = shop.upgrade()
     restore = shop.approve(point, shop.first)
-    assert shop.succeed("preflight", point=point, release=shop.first)["refusals"] == []
+    plan = shop.succeed("preflight", point=point, release=shop.first)
+    assert plan["refusals"] == []
+    data_store_note = ["ok", f"{ROLE_HEADINGS[Role.DATA_STORE]}: db."]
+    assert data_store_note not in plan["notes"]
+    assert data_store_note in shop.succeed("preflight", release=shop.first)["notes"]
     assert shop.succeed("preflight", point="../history", release=shop.first)["refusals"]
     for change in ({"checksum": "0"}, {"live_release": shop.first}, {"live_release": ""}, {"point": "missing"}):
         assert shop.run("restore", **restore | change)["status"] == "rejected"
@@ -62,7 +68,8 @@ def test_only_the_approved_restore_runs_and_it_can_be_repeated_after_an_undo(sho
 
     shop.succeed("restore", **shop.approve(copy["id"], second))
     assert copy["id"] not in shop.list_points()
-    shop.succeed("restore", **restore)
+    assert shop.run("restore", **restore)["status"] == "rejected"  # its approval covered one swap
+    shop.succeed("restore", **shop.approve(point, shop.first))
     assert (shop.list_orders(), shop.order("again"), len(shop.list_extra_databases())) == ({"before"}, "1", 2)
 
 
@@ -87,9 +94,9 @@ def test_first_point_is_restored_under_the_live_release_after_a_migration_fails_
     shop.succeed("restore", **restore)
     assert shop.list_orders() == {"before", "later"}
 
-    tokens = shop.succeed("preflight", point=points[0], release=shop.first)["definition_changes"]
+    restore = shop.approve(points[0], shop.first)
     for _ in range(2):  # a new plan restores it again, once
-        shop.succeed("restore", **restore, definition_changes=tokens)
+        shop.succeed("restore", **restore)
     assert (shop.list_orders(), len(shop.list_extra_databases())) == ({"before"}, 2)
 
 
@@ -174,10 +181,14 @@ def test_unhealthy_target_reports_the_restore_and_can_be_undone(shop):
     result = shop.run("restore", **shop.approve(point, shop.first))
     progress = result["data"]["restore"]
     assert (result["exit_code"], result["data"]["changed"], progress["is_finished"]) == (1, True, False)
+    assert shop.fetch_status()["restore_points"]["last_swap"] == progress
+    assert shop.run("rollback", release=second)["status"] == "rejected"
 
     (shop.directory / "sockets/broken").unlink()
     shop.runner.kill()
     shop.start_runner()
+    wait_until(lambda: shop.fetch_status()["restore_points"]["last_swap"]["is_finished"], interval=0.5)
+    assert shop.approve(point, shop.first)["previous_restore"] == progress["safety_copy"]  # it would swap again
     shop.succeed("restore", **shop.approve(progress["safety_copy"], second))
     assert (shop.list_orders(), shop.order("later")) == ({"before", "after"}, "2")
 
