@@ -247,6 +247,21 @@ def test_restored_release_is_rolled_back_only_if_a_person_blames_it(story):
     assert read_title(story) == "Roll back to v0"
 
 
+@pytest.mark.parametrize(("is_changed", "advice"), [(True, Advice.RESTORE_CONFIGURATION), (False, None)])
+def test_variable_that_is_changed_after_a_rollback_is_restored_if_it_fails(story, is_changed, advice):
+    story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
+    Incident.objects.update(state="resolved", resolved_at=seconds_ago(3000))
+    again, restored = story.deploy("v1-again", ago=200), story.get("v1")
+    same_release = {"version": "v1", "release": restored.release, "commit": restored.commit}
+    Deployment.objects.update(configuration="a")
+    change = {"is_configuration_change": is_changed, "configuration": "b" if is_changed else "a"}
+    Deployment.objects.filter(pk=again.pk).update(**same_release, **change)
+    story.environment.refresh_from_db()
+    story.fail()
+    step = diagnose(story.environment).report.next_step
+    assert (step and step.advice) == advice
+
+
 def test_open_run_comes_first_except_the_one_that_made_things_worse(story):
     run = story.roll_back("v2", "v1", ago=3400)
     open_condition(story.environment, "checks")

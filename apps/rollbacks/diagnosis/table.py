@@ -168,7 +168,10 @@ def _describe_urgent_problem(row: OpenIncident, state: State) -> str:
 def _was_restored(state: State, release: Deployment) -> bool:
     switches = (run for run in state.approved_runs if run.target_id != run.previous_id and run.first_call_at)
     run = next(switches, None)
-    return run is not None and run.purpose is RunPurpose.ROLL_BACK and run.is_target(release)
+    if run is None or run.purpose is not RunPurpose.ROLL_BACK or not run.is_target(release):
+        return False
+    is_later = run.finished_at is not None and release.deployed_at > run.finished_at
+    return not (is_later and release.is_configuration_change)  # the rollback did not restore those variables
 
 
 def _is_remedied(state: State) -> bool:
