@@ -133,7 +133,7 @@ def format_ended_subject(run: Rollback) -> str:
 def format_ended_message(run: Rollback) -> str:
     """State what a run did, what was measured before and after it, and what blocks the next release."""
     if run.is_still_worse:  # it may not have ended
-        lines = [f"Action needed: {run.title}", *describe_effectiveness(run), *_describe_losses(run)]
+        lines = [f"{run.reference}: {run.title}", *_describe_losses(run), *describe_effectiveness(run)]
         return "\n".join([*lines, *describe_deploy_block(run)])
     lines = [f"{_get_end_label(run)}: {run.reference} on {run.environment}. {get_effects(run).result}."]
     if run.incident.environment_id == run.environment_id:  # otherwise a reader may have no access to the incident

@@ -136,7 +136,7 @@ def _check_worse_run(environment: Environment, rollouts: Sequence[Rollout]) -> C
     if run is None:
         return None
     concern = Concern.WORSE_RUN if run.is_still_worse else Concern.UNDONE_RUN
-    return Caution(concern, f"Rolling back to {run.target.version} made things worse in {run.reference}.")
+    return Caution(concern, f"Switching to {run.target.version} made things worse in {run.reference}.")
 
 
 def _check_dependencies(

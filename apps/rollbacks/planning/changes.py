@@ -136,8 +136,7 @@ def _iter_rollout_changes(incoming: Deployment) -> Iterator[Change]:
 
 
 def _describe_schema_change(change: ObservedChange) -> Change:
-    other_count = change.object_count - 1
-    names = f"{change.names[0]} and {other_count} more" if other_count else change.names[0]
+    names = f"{change.names[0]} and others" if change.object_count > 1 else change.names[0]
     return Change(ChangeKind.SCHEMA, change.observed_at, f"The schema changed: {names}.")
 
 

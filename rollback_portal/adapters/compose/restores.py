@@ -88,7 +88,7 @@ class RestoringHost(RunnerHostingProvider):
             return DestructivePreview(RESTORE_RELEASE.lost, SAFETY_COPY_NOTE, refusals=refusals)
         writes = f"Everything written to the database since {_format_time(point)}"
         if point.safety_copy_name:  # it can also lack writes that an earlier Undo brought back
-            writes = f"Everything that {point.safety_copy_name} lacks, such as all writes since {_format_time(point)},"
+            writes = f"Everything that the restored copy lacks, such as all writes since {_format_time(point)},"
         loss = f"{writes} is removed, and kept in a safety copy on the server."
         return DestructivePreview(loss, SAFETY_COPY_NOTE, get_point_time(point), datetime.now(UTC), refusals)
 
