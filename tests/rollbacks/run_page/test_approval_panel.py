@@ -124,4 +124,4 @@ def test_step_that_names_no_flag_changes_none(scenario: Scenario) -> None:
 def test_flags_are_omitted_without_a_flag_provider(scenario: Scenario) -> None:
     scenario.environment.connections.filter(role="flags").delete()
     facets = get_panel(scenario.ava, scenario.propose(ONLY_HOSTING)).changes.facets
-    assert [label for label, *_ in facets.rows] == ["Code", "Variables", "Database"]
+    assert [label for label, *_ in facets.rows] == ["Code", "Database"]
