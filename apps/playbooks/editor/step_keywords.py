@@ -41,6 +41,7 @@ KEYWORDS_BY_STEP = {
     "hosting.promote": "ship release roll forward",
     "hosting.redeploy": "rebuild restart app service",
     "hosting.restart": "reboot bounce recycle app application service server container worker k8s",
+    "hosting.restore_release": "return restore migration postgres",
     "hosting.roll_back_configuration": f"{RESTORE} {VARIABLE} k8s",
     "hosting.roll_back_variable": f"{VARIABLE} {RESTORE}",
     "hosting.rollback": "revert undo downgrade go previous earlier last good bad version release deployment app",

@@ -40,7 +40,7 @@ PREVIOUS_RESTORE = Parameter(
 RESTORE_RELEASE = replace(
     ROLLBACK,
     name="restore_release",
-    title="Restore the database and its release",
+    title="Return to a release and its database",
     parameters=(DEPLOYMENT, POINT, CHECKSUM, LIVE_RELEASE, PREVIOUS_RESTORE),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
