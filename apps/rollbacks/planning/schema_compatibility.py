@@ -24,7 +24,13 @@ from apps.deployments.models import Deployment
 from apps.deployments.validation import ADDITIVE
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import schema_changes
-from apps.rollbacks.planning.database_steps import Reversal, find_database_steps, find_restore_step, list_reversals
+from apps.rollbacks.planning.database_steps import (
+    Reversal,
+    ReversalKind,
+    find_database_steps,
+    find_restore_step,
+    list_reversals,
+)
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec, get_purpose
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_repair import SchemaRepair
@@ -287,7 +293,9 @@ class SchemaVerdict:
             return self.point_risk
         causes = []
         if self.unreversed_migrations:
-            causes.append(f"still has {_format_migrations(self.unreversed_migrations)} applied")
+            is_restored = any(reversal.kind is ReversalKind.RESTORE for reversal in self.reversals)
+            verb = "may still have" if is_restored else "still has"  # only its release dates a migration
+            causes.append(f"{verb} {_format_migrations(self.unreversed_migrations)} applied")
         if self.breaking_changes:
             causes.append(f"has changes to {schema_changes.summarise_changes(self.breaking_changes)}")
         return f"{self.target} may fail against the current database, which {' and '.join(causes)}"

@@ -122,4 +122,4 @@ def require_space(location: str, free_bytes: int, database_bytes: int) -> None:
 
 
 def format_size(size_bytes: int) -> str:
-    return f"{size_bytes / MEGABYTE:.1f} MB"
+    return f"{size_bytes / 1024:.0f} kB" if size_bytes < MEGABYTE else f"{size_bytes / MEGABYTE:.1f} MB"

@@ -140,7 +140,7 @@ def test_restore_that_may_follow_the_migration_is_not_recommended_but_stays_usab
     connect_tracker(scenario)
     assert choose(scenario).recommended is None
     plan = load_plan(scenario.propose(revision.content.replace("slug: restore", "slug: again")))
-    assert plan["schema_risk"] == RISK.removesuffix(".")
+    assert plan["schema_risk"] == RISK.removesuffix(".").replace("still has", "may still have")
     assert "0042_drop_note" in json.dumps(plan["steps"][-1]["parameters"])
     assert plan["steps"][-1]["action"] == "create_issue"
 
