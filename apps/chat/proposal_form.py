@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from datetime import UTC
 from typing import NamedTuple
 
 from django.conf import settings
@@ -22,6 +21,7 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
+from apps.notifications.time_format import format_local_time
 from apps.playbooks.definition import Definition, Input, InputKind
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Playbook
@@ -131,7 +131,8 @@ def _describe_state(person: Person, incident: Incident) -> str:
     if not may(person, SEE_INTERNAL, incident.environment):
         return ""
     report = diagnose(incident.environment, incident).report
-    lines = [f"{row.at.astimezone(UTC):%H:%M} UTC: {row.text}" for row in report.observed[:MAX_OBSERVATIONS]]
+    observations = report.observed[:MAX_OBSERVATIONS]
+    lines = [f"{format_local_time(incident.organisation, row.at)}: {row.text}" for row in observations]
     if report.next_step:
         lines.append(f"Next step: {report.next_step.title}.")
     return "\n".join(lines)

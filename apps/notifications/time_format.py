@@ -1,4 +1,4 @@
-"""Formats times for messages in the organisation's time zone, with the date unless it is today."""
+"""Formats times for messages in the organisation's time zone, with the date because they are read later."""
 
 from __future__ import annotations
 
@@ -10,12 +10,9 @@ from apps.accounts.models import Organisation, get_organisation_time_zone
 
 
 def format_local_time(organisation: Organisation, timestamp: datetime) -> str:
-    """Format a timestamp as, for example, `14:30 AEST` or `19 Aug, 09:00 AEST`."""
-    zone = get_organisation_time_zone(organisation)
-    local_time = timezone.localtime(timestamp, zone)
-    is_today = local_time.date() == timezone.localtime(timezone.now(), zone).date()
+    """Format a timestamp as, for example, `19 Aug 2026, 09:00 AEST`."""
+    local_time = timezone.localtime(timestamp, get_organisation_time_zone(organisation))
     zone_name = f"{local_time:%Z}"
     if zone_name[:1] in "+-":  # a zone without an abbreviation is named by its offset, such as "+04"
         zone_name = f"UTC{zone_name}"
-    time_text = f"{local_time:%H:%M} {zone_name}"
-    return time_text if is_today else f"{local_time.day} {local_time:%b}, {time_text}"
+    return f"{local_time.day} {local_time:%b %Y, %H:%M} {zone_name}"
