@@ -12,6 +12,7 @@ from django.utils import timezone
 from apps.approvals.models import Rule
 from apps.communications.incidents.incident_notices import notify_past_recipients
 from apps.detection.alarms.detections import escalate
+from apps.detection.models import Alert
 from apps.drills.models import Drill
 from apps.incidents import lifecycle
 from apps.incidents.impact import scope, scope_changes
@@ -38,7 +39,9 @@ from tests.communications.support.subscribing import (
     organisation,
 )
 from tests.db_triggers import constraints_disabled
+from tests.detection.factories import create_firing_alert
 from tests.periodic_tasks import is_due
+from tests.support.conditions import store_alert
 
 __all__ = ["amy", "api_environment", "mail", "organisation"]
 
@@ -271,14 +274,15 @@ def test_undelivered_start_has_no_end(declare, ian, inbox):
 
 @pytest.mark.parametrize("is_survivor_published", [False, True])
 @pytest.mark.parametrize("was_sent", [False, True])
-def test_merged_incidents_have_one_start_and_one_end(declare, ian, inbox, was_sent, is_survivor_published):
+def test_merged_incidents_have_one_end(declare, ian, inbox, was_sent, is_survivor_published):
     duplicate, survivor = declare(), declare(externally_visible=is_survivor_published)
     if was_sent:
         inbox()
     merging.merge(duplicate, survivor, by=ian)
-    assert inbox(after=2 * MIN_INTERVAL) == [START]
+    starts = [START, START] if was_sent and is_survivor_published else [START]
+    assert inbox(after=2 * MIN_INTERVAL) == starts
     lifecycle.resolve(survivor, by=ian)
-    assert inbox() == [START, END]
+    assert inbox() == [*starts, END]
 
 
 def test_merge_itself_sends_nothing(declare, api_environment, ian, inbox):
@@ -296,21 +300,40 @@ def test_notice_is_held_while_updates_need_approval(declare, organisation, inbox
     assert inbox() == [START]
 
 
-def test_component_has_one_start_in_an_hour(declare, api_environment, ian, inbox):
+def test_new_incident_is_announced_within_the_hour(declare, ian, inbox):
     first = declare()
     inbox()
     lifecycle.resolve(first, by=ian)
-    brief = declare()
-    declare()
-    assert inbox() == [START, END]
-    lifecycle.resolve(brief, by=ian)
-    declare(api_environment)
-    assert inbox(BO) == ["Investigating: Issue affecting The API"]
-    assert inbox(after=MIN_INTERVAL)[3:] == [START]
+    inbox()
+    second = declare()
+    assert inbox() == [START, END, START]
+    lifecycle.resolve(second, by=ian)
+    assert inbox() == [START, END, START, END]
+
+
+@pytest.mark.parametrize("change", [None, "alert", "severity", "declarer"])
+def test_only_a_flapping_alert_waits_for_the_hour(declare, ian, inbox, change):
+    first = declare(by=SYSTEM, detected=True, severity="P1")
+    alert = create_firing_alert(first)
+    inbox()
+    Alert.objects.update(ended_at=timezone.now())
+    lifecycle.resolve(first, by=ian, anyway=True)
+    inbox()
+    origin = {} if change == "declarer" else {"by": SYSTEM, "detected": True}
+    second = declare(severity="P0" if change == "severity" else "P1", **origin)
+    name = {"key": "search", "title": "Search fails"} if change == "alert" else {"key": alert.key, "title": alert.title}
+    store_alert(
+        organisation=second.organisation,
+        connection=alert.connection,
+        incident=second,
+        environment=second.environment,
+        **name,
+    )
+    assert inbox() == ([START, END, START] if change else [START, END])
+    assert inbox(after=MIN_INTERVAL) == [START, END, START]
 
 
 def test_two_workers_send_one_notice(declare, inbox):
-    declare()
     declare()
     advance(DELAY)
 

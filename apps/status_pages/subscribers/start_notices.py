@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from uuid import UUID, uuid4
 
 from django.db import transaction
-from django.db.models import Max, Q, QuerySet
+from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 from django.utils.text import Truncator
 
@@ -21,6 +21,8 @@ from apps.core.clock import database_now
 from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.detection.alarms.detections import ALERT_NAME
+from apps.detection.models import Alert
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter, get_survivor
 from apps.incidents.impact import get_environment_ids, is_published
@@ -39,7 +41,7 @@ from apps.timeline.models import Event, Visibility
 from rollback_portal.text import format_count, join_names
 
 DELAY = timedelta(minutes=2)  # time to write an update instead, or to undo a mistake
-MIN_INTERVAL = timedelta(hours=1)  # between two notices for a component
+MIN_INTERVAL = timedelta(hours=1)  # between two notices of the same alert for a component
 MAX_TITLE_LENGTH = 200  # of `NotifiedRecipient.title`
 LISTING_EVENTS = (
     incident_events.DECLARED,
@@ -129,14 +131,10 @@ def _send_due(incident: Incident) -> int:
     recipients: dict[str, Subscription] = {}
     for notice in list(get_due_notices().filter(build_incident_filter(incident.pk))):
         uninformed = _list_uninformed(incident, notice) if notice.environment_id in names else []
-        same_component = StartNotice.objects.filter(environment=notice.environment_id)
-        last_sent_at = same_component.aggregate(latest=Max("sent_at"))["latest"]
         if not uninformed:
             notice.due_at = None
-        elif needs_approval:  # check again, because the rule may stop applying while the incident is open
-            notice.due_at = now + DELAY
-        elif last_sent_at and now < last_sent_at + MIN_INTERVAL:
-            notice.due_at = last_sent_at + MIN_INTERVAL
+        elif needs_approval or _is_flapping(incident, notice, now):
+            notice.due_at = now + DELAY  # either may stop applying while the incident is open
         else:
             notice.due_at, notice.sent_at = None, now
             recipients |= {subscription.email: subscription for subscription in uninformed}
@@ -144,6 +142,22 @@ def _send_due(incident: Incident) -> int:
     if recipients:
         _email(incident, list(names.values()), list(recipients.values()), now)
     return len(recipients)
+
+
+def _is_flapping(incident: Incident, notice: StartNotice, now: datetime) -> bool:
+    """Return whether the incident only repeats alerts that the component announced recently, at no lower severity."""
+    if not incident.detected or incident.duplicates.filter(detected=False).exists():
+        return False
+    recent_notices = StartNotice.objects.filter(
+        environment=notice.environment_id,
+        sent_at__gt=now - MIN_INTERVAL,
+        incident__severity__lte=incident.severity,  # P0 is most severe
+    )
+    alerts = Alert.objects.annotate(alert_name=ALERT_NAME)
+    announced = alerts.filter(incident__in=recent_notices.values("incident"))
+    is_repeat = Q(key__in=announced.values("key")) | Q(alert_name__in=announced.values("alert_name"))
+    own_alerts = alerts.filter(incident=incident)
+    return own_alerts.exists() and not own_alerts.exclude(is_repeat).exists()
 
 
 def _list_uninformed(incident: Incident, notice: StartNotice) -> list[Subscription]:
