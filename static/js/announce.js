@@ -1,12 +1,18 @@
 // [data-announce] inside a live fragment: screen reader announcements, throttled to one every five seconds; the latest wins.
+// The message is the attribute's value, or else the element's text.
 // [data-say]: the result of the form submission that led to this page, announced once on load.
 {
   const liveRegion = document.querySelector("[data-live-said]");
-  let lastMessage = document.querySelector("[data-announce]")?.textContent.trim();
+  let lastMessage = readMessage();
   let lastAnnouncedAt = 0, timer;
 
+  function readMessage() {
+    const source = document.querySelector("[data-announce]");
+    return source && (source.dataset.announce || source.textContent).trim();
+  }
+
   function announce() {
-    const message = document.querySelector("[data-announce]")?.textContent.trim();
+    const message = readMessage();
     if (!liveRegion || !message || message === lastMessage) return;
     clearTimeout(timer);
     const delay = lastAnnouncedAt + 5000 - Date.now();

@@ -11,7 +11,13 @@ from apps.incidents.events import SCOPE_EVENT_KINDS
 from apps.incidents.impact import OPERATIONAL
 from apps.incidents.models import Incident
 from apps.incidents.timeline import EXTERNAL, get_audience_visibility, load_incident
-from apps.status_pages.events import DATA_LOSS_NOTICE_WITHDRAWN, INSTRUCTIONS_WITHDRAWN
+from apps.status_pages.events import (
+    DATA_LOSS_NOTICE_WITHDRAWN,
+    INSTRUCTIONS_WITHDRAWN,
+    MAINTENANCE_ANNOUNCED,
+    MAINTENANCE_CANCELLED,
+    MAINTENANCE_CHANGED,
+)
 from apps.status_pages.status_page import stakeholder_home
 from apps.status_pages.status_page.components import get_incident_states
 from apps.status_pages.updates.incident_status import ServiceImpact, build_status
@@ -96,7 +102,9 @@ def is_affected_by(event: Event, key: str) -> bool:
 
 
 def is_home_affected_by(event: Event, key: str) -> bool:
-    """Return True if the event changes the status page of any incident."""
+    """Return True if the event changes the status page of any incident, or announced maintenance."""
+    if event.kind in (MAINTENANCE_ANNOUNCED.name, MAINTENANCE_CHANGED.name, MAINTENANCE_CANCELLED.name):
+        return True
     return event.incident_id is not None and is_affected_by(event, str(event.incident_id))
 
 

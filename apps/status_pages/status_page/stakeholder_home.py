@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Prefetch, Q
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
@@ -20,7 +20,7 @@ from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.states import IncidentState
 from apps.status_pages import status_labels
 from apps.status_pages.maintenance.calendar import get_calendar
-from apps.status_pages.models import Component, Update
+from apps.status_pages.models import Component, Maintenance, MaintenanceComponent, Update
 from apps.status_pages.status_page.components import build_component_statuses, get_incident_states
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
@@ -72,10 +72,18 @@ class StakeholderHome:
     other_open_incidents: Sequence[OpenIncident]
     past_incidents: Sequence[PastIncident]
     services: Sequence[ComponentHistory]
+    maintenance: Sequence[Maintenance]
 
     @property
     def title(self) -> str:
         return self.status.title if self.status else status_labels.NO_OPEN_INCIDENTS
+
+    @property
+    def last_resolution(self) -> list[str]:
+        """The paragraphs that lead the page of the most recently resolved incident."""
+        status = build_status(self.past_incidents[0].incident)
+        paragraphs = [status.phase_text] if status.needs_phase_text else []
+        return [*paragraphs, status.resolution.text] if status.resolution else paragraphs
 
 
 def get_incidents(organisation: Organisation | UUID, visibility: Visibility) -> IncidentQuerySet:
@@ -114,7 +122,17 @@ def build_home(organisation: Organisation, visibility: Visibility) -> Stakeholde
         other_open_incidents=open_incidents[1:],
         past_incidents=list_past_incidents(incidents, visibility),
         services=services,
+        maintenance=list_maintenance(organisation, visibility, now),
     )
+
+
+def list_maintenance(organisation: Organisation, visibility: Visibility, now: datetime) -> list[Maintenance]:
+    """Return current and upcoming maintenance, soonest first, with only the components that the viewer can see."""
+    environments = filter_by_visibility(Environment.objects.filter(organisation=organisation), visibility)
+    links = MaintenanceComponent.objects.announced().filter(component__environment__in=environments)
+    maintenance = Maintenance.objects.filter(pk__in=links.values("maintenance"), cancelled_at=None, ends_at__gt=now)
+    links = links.select_related("component").order_by("component__position", "component__name")
+    return list(maintenance.prefetch_related(Prefetch("components", links)))
 
 
 def list_past_incidents(incidents: IncidentQuerySet, visibility: Visibility) -> list[PastIncident]:

@@ -36,7 +36,7 @@ from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
 from apps.status_pages.status_labels import ENDED_WHILE_FAILING, FAILED_CHECKS, PARTS, STAGES
-from apps.status_pages.updates.instructions import Notices, collect_notices, get_instructing_updates
+from apps.status_pages.updates.instructions import Notices, append_notices, collect_notices, get_instructing_updates
 from apps.status_pages.updates.measured_impact import WORST_FIRST, apply_error_rates
 from apps.status_pages.updates.milestones import (
     RESOLUTIONS,
@@ -179,6 +179,13 @@ class IncidentStatus:
     def title(self) -> str:
         """The title of the browser tab."""
         return f"{self.phase_label if self.incident.resolved_at else PARTS[self.worst_state]}: {self.incident.title}"
+
+    @property
+    def announcement(self) -> str:
+        """What a screen reader says when the page changes."""
+        update = self.resolution if self.incident.resolved_at else self.latest_update
+        text = self.phase_text if self.needs_phase_text or update is None else update.text
+        return append_notices(f"{self.title}. {text}", self.notices)
 
     @property
     def worst_impacts(self) -> list[ServiceImpact]:
