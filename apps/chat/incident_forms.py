@@ -29,12 +29,14 @@ from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.timeline import add_note
 from apps.notifications.people import get_active_accounts
 from apps.status_pages.permissions import may_post_update
-from apps.status_pages.status_labels import INSTRUCTIONS_KEPT
+from apps.status_pages.status_labels import INSTRUCTIONS
+from apps.status_pages.subscribers import describe_update_delivery
 from apps.status_pages.updates import (
     AUDIENCE_LABELS,
     NOT_SCHEDULED,
+    describe_cancelled_runs,
     describe_required_approvers,
-    get_instructing_updates,
+    list_resolution_effects,
     post_update,
 )
 from apps.timeline.models import Visibility
@@ -149,7 +151,9 @@ def submit_update(person: Person, submission: FormSubmission) -> Message:
             title="Approval requested",
             buttons=(build_link_button("View request", reverse("status_pages:pending_updates", args=[incident.pk])),),
         )
-    return _build_confirmation("Update posted", f"{subject} was posted.", incident)
+    return _build_confirmation(
+        "Update posted", f"{subject} was posted. {describe_update_delivery(result)}".strip(), incident
+    )
 
 
 def build_resolve_form(context: CommandContext) -> Form:
@@ -160,41 +164,52 @@ def build_resolve_form(context: CommandContext) -> Form:
         may_lead(context.person, incident).raise_if_denied()
         if incident.resolved_at:
             raise ApplicationError(f"{incident.reference} is already resolved. Nothing was changed.")
-    fields = (context.build_incident_field(incident, DECLARE, active_only=True), _build_resolution_note_field(text))
-    return Form(RESOLVE_FORM, title="Resolve incident", submit_label="Resolve incident", fields=fields)
+    fields = (context.build_incident_field(incident, DECLARE, active_only=True), *_build_resolution_fields(text))
+    warning = describe_cancelled_runs(incident, context.person) if incident else ""
+    return Form(RESOLVE_FORM, title="Resolve incident", submit_label="Resolve incident", fields=fields, text=warning)
 
 
 def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
     """Resolve the incident, or ask for confirmation if an alert is firing or a threshold is exceeded."""
     confirmed_id = submission.context.get("confirmed_incident", "")  # set by the “Resolve anyway?” form below
     note = submission.values.get("note", "")
+    keep_instructions = bool(submission.values.get("keep_instructions"))
     incident = get_submitted_incident(person, confirmed_id or submission.values.get("incident", ""))
     may(person, SEE_INTERNAL, incident).raise_if_denied()
+    cancellation_notice = describe_cancelled_runs(incident, person)
     try:
-        resolve(incident, by=person, note=note, anyway=bool(confirmed_id))
+        resolve(incident, by=person, note=note, anyway=bool(confirmed_id), keep_instructions=keep_instructions)
     except ApplicationError as error:
         can_be_overridden = error.code in ("limit_broken", "alert_firing")
         if not can_be_overridden:
             raise
-        fields = (_build_resolution_note_field(note),)
+        fields = _build_resolution_fields(note, keep_instructions=keep_instructions)
         context = {"confirmed_incident": str(incident.pk)}
         return Form(
             RESOLVE_FORM,
             title="Resolve anyway?",
             submit_label="Resolve anyway",
             fields=fields,
-            text=error.message,
+            text=f"{error.message} {cancellation_notice}".strip(),
             context=context,
         )
-    text = f"{incident.reference} was resolved."
-    # This form does not show the instructions, so it withdraws none.
-    if any(update.active_instructions for update in get_instructing_updates(incident)):
-        text += f" {INSTRUCTIONS_KEPT}"
-    return _build_confirmation("Incident resolved", text, incident)
+    incident.refresh_from_db()
+    sentences = [f"{incident.reference} was resolved.", *list_resolution_effects(incident, person), cancellation_notice]
+    return _build_confirmation("Incident resolved", " ".join(sentences).strip(), incident)
 
 
-def _build_resolution_note_field(text: str) -> FormField:
-    return FormField("note", "Note", FieldKind.MULTILINE, text, required=False, help="Never shown to stakeholders.")
+def _build_resolution_fields(note: str, *, keep_instructions: bool = False) -> tuple[FormField, ...]:
+    return (
+        FormField("note", "Note", FieldKind.MULTILINE, note, required=False, help="Never shown to stakeholders."),
+        FormField(
+            "keep_instructions",
+            "Keep instructions",
+            FieldKind.CHECKBOX,
+            initial="yes" if keep_instructions else "",
+            required=False,
+            help=f"Otherwise “{INSTRUCTIONS}” is withdrawn. A data loss notice always stays.",
+        ),
+    )
 
 
 def build_note_form(context: CommandContext, message: SharedMessage) -> Form:

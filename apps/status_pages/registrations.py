@@ -2,7 +2,7 @@
 
 from apps.approvals.requests import register_decision_handlers
 from apps.incidents.follow_ups import register_follow_up_source
-from apps.incidents.lifecycle import register_merge_check, register_merge_handler
+from apps.incidents.lifecycle import register_instruction_withdrawer, register_merge_check, register_merge_handler
 from apps.providers.connections import hook_received
 from apps.status_pages import merged_instructions, removed_references
 from apps.status_pages.maintenance import approval as maintenance_approval
@@ -12,6 +12,7 @@ from apps.status_pages.updates import (
     auto_rollback_updates,
     deadline,
     follow_ups,
+    instructions,
     posting,
     resolution,
     schedule,
@@ -23,6 +24,7 @@ register_decision_handlers(
     granted=maintenance_approval.publish_approved,
     facts=maintenance_approval.list_facts,
 )
+register_instruction_withdrawer(instructions.withdraw_on_resolution)
 register_merge_handler(deadline.transfer_update_deadline)
 register_merge_check(merged_instructions.describe_lost_instructions, is_blocking=False)
 register_follow_up_source(posting.iter_commitments)

@@ -244,6 +244,9 @@ def _add_correction_arguments(declare: ArgumentParser, resolve: ArgumentParser, 
     resolve.add_argument(
         "--anyway", action="store_true", help="resolve even if a threshold is exceeded or an alert is firing"
     )
+    resolve.add_argument(
+        "--keep-instructions", action="store_true", help="keep “What you need to do”, which is otherwise withdrawn"
+    )
     edit.add_argument("incident", metavar="INC-12", help="incident to correct")
     edit.add_argument("--title", help="new title")
     time_help = "such as 14:30, '2026-08-18 14:30' (local time) or '18 Aug 2026 2:30pm AEST'"

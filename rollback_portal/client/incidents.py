@@ -127,6 +127,8 @@ def resolve(portal: PortalClient, args: Namespace) -> Incident:
     """Resolve an incident, now or as of --ended-at."""
     incident = _get_for_write(portal, args.incident)
     body = {"note": args.note, "anyway": args.anyway, "resolved_at": args.ended_at}
+    if args.keep_instructions:
+        body["keep_instructions"] = True
     try:
         incident = portal.post(f"/incidents/{incident['id']}/resolution", body)
     except RejectedError as error:

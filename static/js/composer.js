@@ -60,6 +60,11 @@ if (document.querySelector("[data-composer]")) {
     if (target.name === "audience") suggestText();
     sync();
   });
+  document.addEventListener("submit", ({ target }) => { // the Resolve form takes over the draft, with any later edits
+    if (target.id !== "resolve-instead" || !target.elements.text) return;
+    for (const input of target.elements) if (FIELDS.includes(input.name)) input.value = field(input.name).value;
+    discard();
+  });
   document.addEventListener("portal:composer-saved", discard);
   document.addEventListener("htmx:finally:request", ({ detail: { ctx } }) => {
     if (getForm() !== syncedForm) sync();

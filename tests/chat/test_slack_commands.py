@@ -82,13 +82,16 @@ def test_resolving_asks_first_while_an_alert_fires(slack, incident):
     assert incident.events.filter(details__note="Restarted the pods").exists()
 
 
-def test_resolving_keeps_instructions_and_says_so(slack, incident, mia):
+@pytest.mark.parametrize("keeps", [False, True])
+def test_resolving_withdraws_instructions_unless_they_are_kept(slack, incident, mia, keeps):
     update = post_update(incident, by=mia, audience="stakeholder", text="Links fail.", instructions="Use email.")
+    create_firing_alert(incident)
     slack.run("resolve")
-    assert "is still shown" in json.dumps(slack.submit())
+    slack.submit(keep_instructions="yes" if keeps else "")
+    assert ("is still shown" if keeps else "were withdrawn") in json.dumps(slack.submit())
     update.refresh_from_db()
     assert update.incident.resolved_at
-    assert update.active_instructions
+    assert bool(update.active_instructions) == keeps
 
 
 def test_help_lists_every_subcommand(slack):

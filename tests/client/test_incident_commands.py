@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from apps.incidents.models import Incident
+from apps.status_pages.updates import post_update
 from rollback_portal.client.command_line import EXIT_OK, EXIT_REJECTED, EXIT_USAGE
 from rollback_portal.client.terminal import parse_time
 from tests.accounts.factories import PersonFactory
@@ -60,3 +61,11 @@ def test_resolving_while_an_alert_fires_needs_anyway(environment: Any, ian: Any,
     code, _, stderr = run_cli(ian, "resolve")
     assert (code, "--anyway" in stderr) == (EXIT_REJECTED, True)
     assert run_cli(ian, "resolve", "--anyway")[0] == EXIT_OK
+
+
+def test_resolving_withdraws_instructions_unless_they_are_kept(environment: Any, ian: Any, run_cli: RunCli) -> None:
+    for options, expected in (((), ""), (("--keep-instructions",), "Wait.")):
+        incident = IncidentFactory(environment=environment)
+        post_update(incident, by=ian, audience="stakeholder", text="Down.", instructions="Wait.")
+        assert run_cli(ian, "resolve", *options)[0] == EXIT_OK
+        assert incident.updates.get(is_automatic=False).active_instructions == expected

@@ -17,7 +17,7 @@ from tests.conventions.sources import (
 
 REGISTRATIONS_RE = re.compile(r"apps/\w+/registrations\.py")
 HOOK_PREFIX = "register_"
-MAX_HOOKS = 23
+MAX_HOOKS = 24
 # Functions with the prefix that do not register a callback for another app.
 NOT_HOOKS = {
     "register_deployment": "stores a deployment",

@@ -7,15 +7,19 @@ from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.communications.incidents.routes import build_route_message
 from apps.incidents import lifecycle
 from apps.incidents.lifecycle import merging
+from apps.rollbacks.proposals.withdrawal import expire_abandoned_proposals
 from apps.status_pages.events import INSTRUCTIONS_WITHDRAWN
 from apps.status_pages.models import Update
+from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.status_page.stakeholder_home import build_home
 from apps.status_pages.subscribers.email_texts import build_update_email
 from apps.status_pages.updates import format_message_text, post_update
 from apps.status_pages.updates.incident_status import build_status
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
+from tests.accounts.factories import PersonFactory
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.editor_pages import read_post_forms
 from tests.incidents.factories import IncidentFactory, create_production_environment, record_probe_round
@@ -78,6 +82,55 @@ def test_resolve_form_withdraws_instructions_by_default(incident, ian, stella, i
         consume_events()
     assert RESEND not in sign_in(stella).get("/").text
     assert RESEND not in format_message_text(incident.updates.get(phase="resolved"))
+
+
+def test_instruction_posted_while_the_form_was_open_is_withdrawn(incident, ian):
+    first, second = (
+        post_update(incident, by=ian, audience="stakeholder", text="Down.", instructions=text) for text in (RESEND, "x")
+    )
+    browser = sign_in(ian)
+    url = reverse("incidents:resolve", args=[incident.pk])
+    [form] = [form.data for form in read_post_forms(browser.get(url).text) if "offered" in form.data]
+    browser.post(reverse("status_pages:withdraw_instructions", args=[incident.pk, second.pk]))
+    post_update(incident, by=ian, audience="stakeholder", text="Worse.", instructions=WAIT)
+    browser.post(url, {**form, "offered": [first.pk, second.pk], "withdrawn": [second.pk]})
+    consume_events()
+    assert build_status(incident).notices.instructions == [RESEND]
+    assert WAIT not in format_message_text(incident.updates.get(phase="resolved"))
+
+
+@pytest.mark.parametrize("keeps", [False, True])
+def test_responder_who_cannot_send_updates_has_the_same_choice(incident, ian, keeps):
+    post_update(incident, by=ian, audience="stakeholder", text="Down.", instructions=WAIT)
+    responder = PersonFactory(organisation=incident.organisation, roles=["on-call-engineer"])
+    assert not may_post_update(responder, incident)
+    resolve(sign_in(responder), incident, **({"withdrawn": []} if keeps else {}))
+    assert incident.resolved_at
+    assert build_status(incident).notices.instructions == ([WAIT] if keeps else [])
+
+
+def test_any_resolution_withdraws_instructions_and_reopening_restores_none(incident, ian):
+    duplicate = IncidentFactory(environment=create_production_environment(incident.organisation, slug="api"))
+    post_update(duplicate, by=ian, audience="stakeholder", text="Down.", instructions=WAIT, data_loss_notice=RESEND)
+    incident = merging.merge(duplicate, incident, by=ian)
+    lifecycle.resolve(incident, by=ian, keep_instructions=True)
+    lifecycle.reopen(incident, by=ian, reason="It fails again.")
+    assert build_status(incident).notices == ([WAIT], [RESEND])
+    lifecycle.resolve(incident, by=SYSTEM)
+    lifecycle.reopen(incident, by=ian, reason="And again.")
+    assert build_status(incident).notices == ([], [RESEND])
+
+
+def test_resolve_form_names_the_rollback_that_it_cancels(scenario):
+    browser = sign_in(scenario.rae)
+    url = reverse("incidents:resolve", args=[scenario.incident.pk])
+    assert "data-cancelled-runs" not in browser.get(url).text
+    run = scenario.propose(PLAYBOOK)
+    assert f"Resolving cancels {run.reference}, which has not started." in browser.get(url).text
+    resolve(browser, scenario.incident, anyway="yes")
+    expire_abandoned_proposals()
+    run.refresh_from_db()
+    assert run.state == "cancelled"
 
 
 @pytest.mark.parametrize(("loss", "is_merged"), [("", False), (DATA_LOSS, False), (DATA_LOSS, True)])
@@ -154,11 +207,12 @@ def test_api_client_that_reads_only_instructions_sees_the_notice(incident, ian):
         assert (response["instructions"], response["data_loss_notice"]) == (expected, expected)
 
 
-def test_resolving_through_the_api_keeps_instructions(incident, ian):
-    post_update(incident, by=ian, audience="stakeholder", text="Links fail.", instructions=RESEND)
-    response = make_api_client(ian).post(f"/api/v1/incidents/{incident.pk}/resolution", {}, "application/json")
+@pytest.mark.parametrize(("body", "expected"), [({}, []), ({"keep_instructions": True}, [WAIT])])
+def test_api_withdraws_instructions_unless_asked_to_keep_them(incident, ian, body, expected):
+    post_update(incident, by=ian, audience="stakeholder", text="Down.", instructions=WAIT, data_loss_notice=RESEND)
+    response = make_api_client(ian).post(f"/api/v1/incidents/{incident.pk}/resolution", body, "application/json")
     assert response.json()["state"] == "resolved"
-    assert build_status(incident).notices.instructions == [RESEND]
+    assert build_status(incident).notices == (expected, [RESEND])
 
 
 @pytest.mark.parametrize("audience", ["internal", "public"])

@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from datetime import timedelta
+from xml.etree import ElementTree
 
 import pytest
 from django.urls import reverse
 from django.utils import timezone
 
+from apps.accounts.permissions import Visibility
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import get_facts
 from apps.deployments.scheduling.windows import plan_window
 from apps.deployments.services import archiving
+from apps.notifications.models import Notification
 from apps.status_pages import status_labels
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.publishing import Announcement
 from apps.status_pages.models import Component, Maintenance, StatusPage
 from apps.status_pages.status_page import public_page
+from apps.status_pages.status_page.stakeholder_home import build_home
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.maintenance_notifications import notify_of_maintenance
 from apps.timeline.audit_log import SYSTEM
@@ -208,3 +213,61 @@ def test_approved_revision_does_not_undo_a_newer_one(portal, ian):
         approve(outdated, cleo)
     approve(lifecycle.revise(maintenance, renamed, by=ian), cleo)
     assert Maintenance.objects.get().title == "Migration"
+
+
+@pytest.mark.parametrize(
+    ("page", "has_subscriber", "expected"),
+    [
+        ({}, True, "The public status page shows it. 1 subscriber will be emailed."),
+        ({}, False, "The public status page shows it. No subscribers will be emailed."),
+        ({"email_connection": None}, True, "because the status page has no email connection."),
+        ({"open": False}, True, "so customers cannot see it there. No subscribers will be emailed."),
+    ],
+)
+def test_confirmation_says_who_is_emailed(portal, ian, browser_for, page, has_subscriber, expected):
+    if has_subscriber:
+        subscriptions.confirm(subscriptions.request_subscription(portal.organisation, ADA))
+    StatusPage.objects.update(**page)
+    browser = browser_for(ian)
+    start = timezone.now() + 48 * HOUR
+    times = {"starts_at": f"{start:%Y-%m-%dT%H:%M}", "ends_at": f"{start + 3 * HOUR:%Y-%m-%dT%H:%M}"}
+    data = {"title": "Upgrade", "parts": portal.pk, **times}
+    url = reverse("status_pages:maintenance")
+    assert expected in browser.post(url, data, follow=True).text
+    assert "This was already saved." in browser.post(url, data, follow=True).text
+    notify_of_maintenance()
+    cancellation_url = reverse("status_pages:cancel_maintenance", args=[Maintenance.objects.get().pk])
+    assert expected in browser.post(cancellation_url, follow=True).text
+    notify_of_maintenance()
+    assert Notification.objects.filter(subject__endswith=": Upgrade").count() == (2 if "1 sub" in expected else 0)
+
+
+def test_feed_readers_see_each_change_and_the_end(client, portal, ian):
+    def read_item():
+        item = ElementTree.fromstring(client.get(f"{PAGE}feed.rss").text).find("channel/item")
+        assert len(re.findall(r"\d+ \w{3} \d{4}, \d\d:\d\d [A-Z]+", item.findtext("description"))) == 2
+        return item.findtext("guid"), item.findtext("title")
+
+    maintenance = lifecycle.announce(portal.organisation, build_announcement(portal, -HOUR / 2), by=ian)
+    items = [read_item(), read_item()]
+    lifecycle.revise(maintenance, build_announcement(portal, -HOUR / 3), by=ian)
+    items.append(read_item())
+    Maintenance.objects.update(ends_at=timezone.now() - HOUR / 60)
+    items.append(read_item())
+    labels = [title.removesuffix(": Upgrade") for title in dict(items).values()]
+    assert labels == ["Scheduled maintenance", "Maintenance updated", "Maintenance ended"]
+
+
+def test_stakeholder_home_lists_upcoming_maintenance_of_visible_components(portal, ian, stella, browser_for):
+    organisation = portal.organisation
+    environment = create_production_environment(organisation, slug="api")
+    api = Component.objects.create(organisation=organisation, environment=environment, name="The API")
+    lifecycle.announce(organisation, build_announcement(portal, component_ids=(portal.pk, api.pk)), by=ian)
+    lifecycle.announce(organisation, build_announcement(api, 2 * HOUR, title="Reindex"), by=ian)
+    lifecycle.cancel(lifecycle.announce(organisation, build_announcement(portal, title="Dropped"), by=ian), by=ian)
+    html = browser_for(stella).get("/").text
+    assert [title for title in ("Upgrade", "Reindex", "Dropped") if title in html] == ["Upgrade", "Reindex"]
+    [maintenance] = build_home(
+        organisation, Visibility(services=frozenset({portal.environment.service_id}))
+    ).maintenance
+    assert [link.component for link in maintenance.components.all()] == [portal]

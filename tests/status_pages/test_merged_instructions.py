@@ -149,7 +149,7 @@ def test_pages_keep_instructions_for_those_who_can_see_the_duplicate(incident, d
     instruct(duplicate, ian, "duplicate")
     incident = merging.merge(duplicate, incident, by=ian)
     if is_resolved:
-        lifecycle.resolve(incident, by=ian)
+        lifecycle.resolve(incident, by=ian, keep_instructions=True)
     member, limited = sign_in(create_reader(incident, duplicate)), sign_in(create_reader(incident))
     for url in ("/", incident.status_url):
         assert find_instructions(member.get(url).text) == {"survivor", "duplicate"}

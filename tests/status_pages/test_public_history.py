@@ -103,7 +103,8 @@ def test_transitions_before_publication_are_not_disclosed(client, incident, ian)
 
 
 def test_open_incident_is_never_reported_as_resolved(client, incident, ian):
-    post_update(incident, by=ian, audience="public", text="Links work.", phase="resolved")
+    post_update(incident, by=ian, audience="public", text="Links work.")
+    incident.updates.update(phase="resolved")  # as version 0.11.0 could store it
     assert (list_banner_phases(client), list_feed_labels(client)) == (["investigating"], ["Update"])
 
 

@@ -39,7 +39,7 @@ from apps.status_pages.models import NotifiedStatus, Route, RouteTiming, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.status_labels import MessageText
-from apps.status_pages.subscribers import list_past_recipients, record_message, record_update
+from apps.status_pages.subscribers import get_end_records, list_past_recipients, record_message, record_update
 from apps.status_pages.updates import (
     AUDIENCE_LABELS,
     StatusPageEntry,
@@ -102,11 +102,13 @@ def list_due_routes(update: Update) -> list[Route]:
 def _should_send_now(route: Route, update: Update) -> bool:
     """Return whether a notification rule (route) sends this update automatically, given its timing.
 
-    A route that received an earlier update always receives the resolution.
+    A route that received an earlier update always receives the resolution, but not the automatic one as well.
     """
     if update.has_team_copy and route.audience == Visibility.INTERNAL:
         return False
     if update.phase == IncidentState.RESOLVED:
+        if update.is_automatic and get_end_records(update.incident).filter(route=route).exists():
+            return False
         earlier = Notification.objects.filter(build_incident_filter(update.incident_id), route=route)
         return earlier.exists() or route.timing == RouteTiming.AT_ONCE
     if route.timing == RouteTiming.ASSESSED:  # only once the cause is identified

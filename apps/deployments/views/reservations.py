@@ -54,7 +54,7 @@ def request_handover(request: Request, slug: str, name: str) -> HttpResponse:
     environment = get_environment_or_404(request, slug, name)
     reason = ReasonForm(request.POST).get_reason()
     reservation = reservations.request_from_holder(environment, by=request.person, reason=reason)
-    messages.success(request, f"Request sent to {reservation.person.name} by chat and email.")
+    messages.success(request, f"Handover requested from {reservation.person.name}.")
     return redirect(reverse("releases:service", args=[slug], fragment=name))
 
 

@@ -112,6 +112,10 @@ class IncidentResolution(rest_api.Body):
         default=False,
         description="Resolve even if a threshold is exceeded (409 `limit_broken`) or an alert fires (`alert_firing`).",
     )
+    keep_instructions: bool = Field(
+        default=False,
+        description="Keep the `instructions` of its updates, which are otherwise withdrawn. A data loss notice stays.",
+    )
 
 
 class IncidentPrivacyRisk(rest_api.Body):
@@ -247,6 +251,8 @@ def create_resolution(request: Request, id: str, body: IncidentResolution | None
 
     Returns 409 `limit_broken` while the error rate exceeds its threshold. `broken` contains the measurement.
     Returns 409 `alert_firing` while one of its alerts is firing. Set `anyway` to resolve the incident regardless.
+
+    Its rollbacks that await approval, and the unstarted stages of a coordinated rollback, are cancelled.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())

@@ -15,6 +15,7 @@ from apps.incidents.lifecycle.operations import (
     halt_recovery,
     identify,
     monitor_fix,
+    register_instruction_withdrawer,
     reopen,
     resolve,
     set_privacy_risk,

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import OuterRef, Q, QuerySet, Subquery
@@ -12,6 +13,7 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import Actor, Principal, Visibility, get_internal_visibility, get_scope, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.hooks import RequiredHook
 from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Deployment
 from apps.deployments.services import require_active
@@ -37,6 +39,14 @@ from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 from rollback_portal.text import format_count, join_names
+
+InstructionWithdrawer = Callable[[Incident, Actor, Collection[UUID]], None]
+_instruction_withdrawer: RequiredHook[InstructionWithdrawer] = RequiredHook("instruction withdrawer")
+
+
+def register_instruction_withdrawer(withdraw: InstructionWithdrawer) -> None:
+    """Register `withdraw(incident, by, kept_update_ids)`, which runs in the resolution's transaction."""
+    _instruction_withdrawer.set(withdraw)
 
 
 def get_pending_handovers() -> QuerySet[Incident]:
@@ -244,9 +254,18 @@ def monitor_fix(incident: Incident, *, by: Person | System = SYSTEM) -> Incident
 
 @transaction.atomic
 def resolve(
-    incident: Incident, *, by: Actor, note: str = "", anyway: bool = False, resolved_at: datetime | None = None
+    incident: Incident,
+    *,
+    by: Actor,
+    note: str = "",
+    anyway: bool = False,
+    resolved_at: datetime | None = None,
+    keep_instructions: bool = False,
+    kept_update_ids: Collection[UUID] = (),
 ) -> Incident:
     """Resolve the incident as of `resolved_at`, by default now. Stakeholders see the resolution; the note is internal.
+
+    Withdraws the instructions of its updates, unless `keep_instructions` keeps all or `kept_update_ids` keeps some.
 
     Raises `ApplicationError` while a rollback is running, or while a temporary measure that it enabled is still on.
     Also raises it for a breached health threshold or a firing alert, unless `anyway` is set; that override is audited.
@@ -291,6 +310,8 @@ def resolve(
         _record_breaches(incident, by=by)
     if firing_alerts:
         record_event(events.RESOLVED_WHILE_FIRING, incident, by=by, incident=incident)
+    if not keep_instructions:
+        _instruction_withdrawer.get()(incident, by, kept_update_ids)
     record_event(events.RESOLVED, incident, by=by, incident=incident)
     if resolved_at:  # an explicit end time differs from the event's timestamp, so log it separately
         record_end_time(incident, by=by)
@@ -299,7 +320,7 @@ def resolve(
 
 @transaction.atomic
 def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
-    """Reopen a resolved incident as the same incident. The reason is internal.
+    """Reopen a resolved incident as the same incident. The reason is internal. Instructions stay withdrawn.
 
     Raises `ForbiddenError`, `InvalidInputError` without a reason, or `ApplicationError`.
     """

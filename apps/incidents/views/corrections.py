@@ -129,6 +129,8 @@ def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
     messages.success(
         request, f"{incident.reference} reopened. Post an update for anyone who was notified of the resolution."
     )
+    if incident.updates.exclude(instructions_withdrawn_at=None).exists():
+        messages.info(request, "Its withdrawn instructions were not restored. Post them again if they apply.")
     return redirect(incident)
 
 

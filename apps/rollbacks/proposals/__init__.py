@@ -27,4 +27,4 @@ from apps.rollbacks.proposals.request_reason import (
 )
 from apps.rollbacks.proposals.takeover import can_take_over, may_take_over, prepare_takeover, take_over
 from apps.rollbacks.proposals.undo import prepare_undo, propose_flag_restoration, propose_undo
-from apps.rollbacks.proposals.withdrawal import withdraw_proposal
+from apps.rollbacks.proposals.withdrawal import get_runs_cancelled_by_resolution, withdraw_proposal

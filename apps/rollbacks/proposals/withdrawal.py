@@ -11,6 +11,7 @@ from apps.core.task_isolation import process_each
 from apps.databases.events import EXEMPTION_REVOKED, SCHEMA_STATUS_CHANGED
 from apps.deployments.events import DEPLOYMENT_REGISTERED
 from apps.deployments.models import BACKWARD_PURPOSES, build_purpose_filter
+from apps.incidents.models import Incident
 from apps.rollbacks.lifecycle import cancel, expire, lock, lock_with_approval_request
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approval_rules import get_awaiting_approval
@@ -51,6 +52,13 @@ def withdraw_outdated_plans(event: Event) -> None:
             withdraw_proposal(run, reason=f"{risk.capitalize()}.")
         elif lock_with_approval_request(run).plan_id == run.plan_id:
             void_request(run.approval_request, by=SYSTEM, reason=f"{risk}; update the plan")
+
+
+def get_runs_cancelled_by_resolution(incident: Incident) -> QuerySet[Rollback]:
+    """Return the proposals, and the unstarted members of coordinated rollbacks, that end with the incident."""
+    is_proposal = build_purpose_filter(*BACKWARD_PURPOSES) & Q(state=RollbackState.AWAITING_APPROVAL, group=None)
+    is_waiting_member = Q(group__isnull=False, first_call_at=None, finished_at=None)
+    return Rollback.objects.filter(is_proposal | is_waiting_member, incident=incident).order_by("number")
 
 
 def get_abandoned_proposals() -> QuerySet[Rollback]:

@@ -56,8 +56,8 @@ def list_maintenance(request: Request, listing: Query[rest_api.Listing]) -> rest
 def create_maintenance(
     request: Request, body: NewMaintenance
 ) -> Status[MaintenanceResponse | PendingMaintenanceResponse]:
-    """Publishes to the status page and its subscribers immediately, or returns 202 with `approval` if approval is
-    required.
+    """Returns 202 with `approval` if approval is required. Customers see it only if the status page is public, and
+    subscribers are emailed only if it also has an email connection.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     window = rest_api.resolve_reference(ReleaseWindow, request, "window", pk=body.window) if body.window else None

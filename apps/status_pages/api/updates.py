@@ -59,7 +59,9 @@ class NewUpdate(rest_api.Body):
         [], max_length=3, description="Posts to each of these. The response describes the update for the widest"
     )
     text: str = ""
-    instructions: str = Field("", description="What readers need to do. Status pages show it until it is withdrawn")
+    instructions: str = Field(
+        "", description="What readers need to do. Shown until it is withdrawn or the incident is resolved"
+    )
     data_loss_notice: str = Field("", description="Which data was lost. It stays when the instructions are withdrawn")
     subject: str | None = Field(
         None,
@@ -67,7 +69,9 @@ class NewUpdate(rest_api.Body):
     )
     template: str | None = Field(None, description="Name of a message template in the incident's playbook")
     phase: Annotated[str, rest_api.OneOf(IncidentState)] | None = Field(
-        None, description="Defaults to the incident's current state"
+        None,
+        description="Defaults to the incident's current state, which also replaces `resolved` while it is open. "
+        "To announce the end, resolve the incident",
     )
     next_update_minutes: rest_api.Minutes | None = Field(
         None,
@@ -141,7 +145,7 @@ def withdraw_pending_update(request: Request, id: str) -> Status[PendingUpdateRe
 def create_update(
     request: Request, id: str, body: NewUpdate
 ) -> Callable[[], Status[StatusUpdateResponse | PendingUpdateResponse]]:
-    """Appears on the status page immediately, or returns 202 with `approval` if approval is required."""
+    """Posts it to its audience immediately, or returns 202 with `approval` if approval is required."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     may_post_update(request.actor, incident).raise_if_denied()

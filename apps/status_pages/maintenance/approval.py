@@ -17,7 +17,7 @@ from apps.approvals.rules import OTHER_REQUESTER_ID, PolicyDecision, evaluate_po
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.models import ReleaseWindow
 from apps.notifications.time_format import format_local_time
-from apps.status_pages.maintenance.publishing import Announcement, publish, save_revision
+from apps.status_pages.maintenance.publishing import Announcement, describe_publication, publish, save_revision
 from apps.status_pages.models import Component, Maintenance, PendingMaintenance
 from apps.status_pages.updates.approval import UPDATE_REQUEST_KIND
 from apps.timeline.audit_log import System
@@ -139,7 +139,7 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
         Fact("Message", pending.fields["text"] or "None (title only)"),
         Fact("Schedule", f"{start_text} to {end_text}"),
         Fact("Affected components", ", ".join(component_names)),
-        Fact("On approval", "The announcement is published on the status page immediately and emailed to subscribers."),
+        Fact("On approval", describe_publication(pending.organisation_id)),
     ]
 
 

@@ -47,7 +47,7 @@ def get_calendar(
     )
 
 
-def format_announcement(maintenance: Maintenance) -> MessageText:
+def format_announcement(maintenance: Maintenance, *, has_ended: bool) -> MessageText:
     """Return a title and a plain-text body (times, components and text) for use outside the status page."""
     start_text = format_local_time(maintenance.organisation, maintenance.starts_at)
     end_text = format_local_time(maintenance.organisation, maintenance.ends_at)
@@ -58,6 +58,8 @@ def format_announcement(maintenance: Maintenance) -> MessageText:
 
     if maintenance.cancelled_at:
         prefix = status_labels.MAINTENANCE_CANCELLED
+    elif has_ended:
+        prefix = status_labels.MAINTENANCE_ENDED
     elif maintenance.revision > 1:
         prefix = status_labels.MAINTENANCE_CHANGED
     else:

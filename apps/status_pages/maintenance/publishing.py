@@ -12,7 +12,7 @@ from apps.accounts.permissions import Principal
 from apps.deployments.models import ReleaseWindow
 from apps.notifications.time_format import format_local_time
 from apps.status_pages import events
-from apps.status_pages.models import Maintenance, MaintenanceComponent
+from apps.status_pages.models import Maintenance, MaintenanceComponent, StatusPage
 from apps.timeline.audit_log import record_event
 
 
@@ -60,6 +60,16 @@ def save_revision(maintenance: Maintenance, announcement: Announcement, *, by: P
     details = _build_event_details(maintenance, announcement)
     record_event(events.MAINTENANCE_CHANGED, maintenance, details, by=by, visibility="public")
     return maintenance
+
+
+def describe_publication(organisation_id: UUID) -> str:
+    """Say where an announcement would appear, before it is published."""
+    page = StatusPage.objects.filter(organisation=organisation_id, open=True).first()
+    if page is None:
+        return "The announcement is saved. The status page is not public, so it is not sent to subscribers."
+    if page.email_connection_id is None:
+        return "The announcement is published on the status page, which has no email connection for subscribers."
+    return "The announcement is published on the status page and emailed to any subscribers of its components."
 
 
 def get_model_fields(announcement: Announcement) -> dict[str, object]:

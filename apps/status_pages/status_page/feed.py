@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
-from uuid import UUID
+from uuid import UUID, uuid5
 
 from django.template.defaultfilters import linebreaksbr
 
@@ -67,13 +67,20 @@ def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
 
 def _iter_maintenance_entries(page: PublicPage) -> Iterator[FeedEntry]:
     for maintenance in (*page.maintenance.in_progress, *page.maintenance.upcoming, *page.maintenance.past):
-        title, text = format_announcement(maintenance)
+        state = maintenance.get_state(page.now)
+        title, text = format_announcement(maintenance, has_ended=state == "over")
+        # Feed readers show a key only once, so each revision and the end get their own.
+        key, changed_at = maintenance.pk, maintenance.changed_at
+        if state == "over":
+            key, changed_at = uuid5(key, "ended"), max(changed_at, maintenance.ends_at)
+        elif maintenance.revision > 1:
+            key = uuid5(key, f"revision-{maintenance.revision}")
         yield FeedEntry(
-            key=maintenance.pk,
+            key=key,
             anchor=f"maintenance-{maintenance.pk}",
             title=title,
             text=text,
-            published_at=maintenance.created_at,
-            changed_at=maintenance.changed_at,
-            is_current=maintenance.get_state(page.now) in ("ahead", "under_way"),
+            published_at=changed_at,
+            changed_at=changed_at,
+            is_current=state in ("ahead", "under_way"),
         )

@@ -1,3 +1,4 @@
+from apps.status_pages.subscribers.confirmations import describe_update_delivery
 from apps.status_pages.subscribers.email_texts import build_update_email
 from apps.status_pages.subscribers.mailing import (
     can_still_view,
@@ -13,6 +14,7 @@ from apps.status_pages.subscribers.past_recipients import (
     PastRecipient,
     Recipient,
     get_destinations,
+    get_end_records,
     get_records,
     list_past_recipients,
     record_message,

@@ -106,11 +106,13 @@ def email_subscribers(update: Update) -> int:
 
 
 def _list_update_recipients(update: Update) -> list[Subscription]:
-    """Return the update's followers. An automatic resolution skips those who never heard of the incident."""
+    """Return the update's followers. An automatic resolution skips those who never heard or already know."""
     incident = update.incident
     followers = list_followers(incident, update.audience)
     if not update.is_automatic or update.phase != IncidentState.RESOLVED:
         return followers
+    ended_emails = set(past_recipients.get_end_records(incident).values_list("subscription__email", flat=True))
+    followers = [follower for follower in followers if follower.email not in ended_emails]
     informed_emails = set(past_recipients.get_records(incident).values_list("subscription__email", flat=True))
     # Someone who subscribed during the incident saw it on the page, and is waiting for this email.
     return [

@@ -27,9 +27,10 @@ from apps.status_pages.models import (
 from apps.status_pages.public_urls import get_page_url
 from apps.status_pages.status_labels import MessageText
 from apps.status_pages.subscribers import subscriptions
-from apps.status_pages.subscribers.notices import Notice, send_message, send_notice
+from apps.status_pages.subscribers.notices import Notice, accepts_notices, send_message, send_notice
 from apps.status_pages.subscribers.past_recipients import (
     Recipient,
+    get_destination,
     get_destinations,
     list_past_recipients,
 )
@@ -115,6 +116,22 @@ def _reconcile(maintenance_id: UUID) -> int:
     return queued_count + send_notice(maintenance, WITHDRAWN, no_longer_affected)
 
 
+def list_revision_recipients(maintenance: Maintenance, *, is_page_public: bool) -> list[Recipient]:
+    """Return who gets a message about a new revision: the announcement, or a correction of an earlier one."""
+    current: list[Recipient] = [*_get_recipients(maintenance), *_list_routes(maintenance)]
+    current_destinations = get_destinations(current)
+    recipients = {get_destination(recipient): recipient for recipient in current} if is_page_public else {}
+    for past in list_past_recipients(maintenance):
+        is_corrected = _get_final_notice(maintenance) or past.destination not in current_destinations
+        if past.status == NotifiedStatus.AFFECTED and is_corrected:
+            recipients[past.destination] = past.recipient
+    return [
+        recipient
+        for recipient in recipients.values()
+        if isinstance(recipient, Subscription) or accepts_notices(recipient)
+    ]
+
+
 def _get_final_notice(maintenance: Maintenance) -> Notice | None:
     if maintenance.cancelled_at:
         return CANCELLED
@@ -123,9 +140,7 @@ def _get_final_notice(maintenance: Maintenance) -> Notice | None:
 
 def _build_message(maintenance: Maintenance, *, has_ended: bool) -> MessageText:
     page_url = get_page_url(maintenance.organisation.slug)
-    title, body = format_announcement(maintenance)
-    if has_ended:
-        title = f"{ENDED.label}: {maintenance.title}"
+    title, body = format_announcement(maintenance, has_ended=has_ended)
     return MessageText(title, f"{body}\n\n{page_url}#maintenance-{maintenance.pk}")
 
 

@@ -58,7 +58,7 @@ def send_message(
     distinct_recipients = {get_destination(recipient): recipient for recipient in recipients}.values()
     subscribers = [recipient for recipient in distinct_recipients if isinstance(recipient, Subscription)]
     routes = [recipient for recipient in distinct_recipients if isinstance(recipient, Route)]
-    routes = [route for route in routes if _accepts_notices(route)]
+    routes = [route for route in routes if accepts_notices(route)]
     incident = topic if isinstance(topic, Incident) else None
     key = str(uuid4())  # the outbox needs a deduplication key, but the caller has already deduplicated
 
@@ -82,6 +82,6 @@ def send_message(
     return queued_count
 
 
-def _accepts_notices(route: Route) -> bool:
+def accepts_notices(route: Route) -> bool:
     """Return True for chat and email. Elsewhere, a notice would page someone or open an external incident."""
     return get_chat_provider(route.connection) is not None or is_email_provider(route.connection.provider)

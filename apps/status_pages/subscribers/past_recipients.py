@@ -60,6 +60,11 @@ def get_records(topic: Topic) -> QuerySet[NotifiedRecipient]:
     return NotifiedRecipient.objects.filter(maintenance=topic)
 
 
+def get_end_records(incident: Incident) -> QuerySet[NotifiedRecipient]:
+    """Return the records of those whose latest message announced the end of this incident, and not of a duplicate."""
+    return NotifiedRecipient.objects.filter(incident=incident, status=NotifiedStatus.ENDED)
+
+
 def list_past_recipients(topic: Topic, *, subscriber_emails: Collection[str] | None = None) -> list[PastRecipient]:
     """Return who was notified of an incident or maintenance and can still be reached, once per destination.
 

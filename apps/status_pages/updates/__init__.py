@@ -29,4 +29,9 @@ from apps.status_pages.updates.posting import (
     list_receiving_audiences,
     lock_incident,
 )
-from apps.status_pages.updates.resolution import find_audience_awaiting_resolution, get_resolution_text
+from apps.status_pages.updates.resolution import (
+    describe_cancelled_runs,
+    find_audience_awaiting_resolution,
+    get_resolution_text,
+    list_resolution_effects,
+)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from django.db import transaction
 from django.db.models import QuerySet
@@ -28,11 +28,13 @@ from apps.approvals.rules import (
     evaluate_policy,
     expand_slots,
 )
+from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Environment
 from apps.incidents.impact import build_assessment, copy_for_viewer, get_environments
 from apps.incidents.models import Incident
+from apps.incidents.states import IncidentState
 from apps.status_pages import events
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.status_labels import DATA_LOSS_NOTICE, INSTRUCTIONS
@@ -145,8 +147,8 @@ def request_approval(
     """
     if not isinstance(by, Person):
         raise ForbiddenError("This update requires approval, which only a user can request. Use a personal token.")
-    duplicate = get_pending(incident).filter(author=by, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
-    if duplicate:
+    duplicate = get_pending(incident).filter(author=by, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).last()
+    if duplicate and not _predates_resolution(duplicate, incident):
         return duplicate.approval_request
     pending_update = PendingUpdate(
         id=new_id(),
@@ -200,7 +202,8 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
             )
         apply_correction(original, pending_update.text, by=pending_update.author, approval_request=approval_request)
         return
-    fields: dict[str, str | bool | None] = {
+    _require_current_phase(pending_update, incident)
+    fields: dict[str, str | bool | datetime | None] = {
         "audience": pending_update.audience,
         "phase": pending_update.phase,
         "subject": pending_update.subject,
@@ -210,6 +213,8 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         "is_automatic": pending_update.is_automatic,
         "has_team_copy": pending_update.has_team_copy,
     }
+    if _has_expired_instructions(pending_update, incident):
+        fields["instructions_withdrawn_at"] = database_now()
     try:
         publish_update(
             incident,
@@ -222,6 +227,35 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         raise ApplicationError(
             f"{error.message} The update was not posted. Withdraw it and submit a new one.", state=incident.state
         ) from error
+
+
+def _predates_resolution(pending_update: PendingUpdate, incident: Incident) -> bool:
+    resolved_at = incident.resolved_at and incident.marked_resolved_at
+    return resolved_at is not None and pending_update.created_at < resolved_at
+
+
+def _require_current_phase(pending_update: PendingUpdate, incident: Incident) -> None:
+    """Raise StaleRequestError if the update would announce an end that was undone, or contradict an announced one."""
+    predates_resolution = _predates_resolution(pending_update, incident)
+    if pending_update.phase == IncidentState.RESOLVED:
+        if incident.resolved_at is None or predates_resolution:
+            raise StaleRequestError(
+                f"This update announces a resolution of {incident.reference} that no longer applies. It was not "
+                "posted. Reject it."
+            )
+    elif predates_resolution:
+        resolutions = incident.updates.filter(phase=IncidentState.RESOLVED, created_at__gte=incident.marked_resolved_at)
+        if resolutions.exclude(audience=Visibility.INTERNAL).exists():
+            raise StaleRequestError(
+                f"The end of {incident.reference} was announced after this update was written. It was not posted. "
+                "Reject it, and ask the requester to submit a new one if it is still needed."
+            )
+
+
+def _has_expired_instructions(pending_update: PendingUpdate, incident: Incident) -> bool:
+    """Return whether the incident ended while the instructions awaited approval. Older ones may describe data loss."""
+    has_only_instructions = bool(pending_update.instructions) and pending_update.data_loss_notice is not None
+    return has_only_instructions and _predates_resolution(pending_update, incident)
 
 
 @transaction.atomic
@@ -250,6 +284,8 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     replaced_facts = [Fact("Replaces", pending_update.corrects.text)] if pending_update.corrects else []
     subject_facts = [Fact("Subject", pending_update.subject)] if pending_update.subject else []
     instruction_facts = [Fact(INSTRUCTIONS, pending_update.instructions)] if pending_update.instructions else []
+    if _has_expired_instructions(pending_update, pending_update.incident):
+        instruction_facts = [Fact(INSTRUCTIONS, "Left out, because the incident has been resolved.")]
     loss_facts = [Fact(DATA_LOSS_NOTICE, pending_update.data_loss_notice)] if pending_update.data_loss_notice else []
     return [
         Fact("Audience", AUDIENCE_LABELS[Visibility(pending_update.audience)].capitalize()),
@@ -260,7 +296,7 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
         *replaced_facts,
         Fact("Phase", pending_update.phase_label),
         Fact("Next update due", "Unchanged" if pending_update.corrects else interval),
-        Fact("On approval", "The update is published on the status page immediately and cannot be withdrawn."),
+        Fact("On approval", "The update is posted to this audience immediately and cannot be deleted."),
     ]
 
 

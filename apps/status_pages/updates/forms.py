@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from functools import cached_property
 from typing import cast
+from uuid import UUID
 
 from django import forms
 from django.core.files.uploadedfile import UploadedFile
@@ -28,17 +29,18 @@ from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.status_labels import DATA_LOSS_NOTICE, INSTRUCTIONS
 from apps.status_pages.updates import approval, data_loss
 from apps.status_pages.updates.deadline import NOT_SCHEDULED, get_default_interval, get_next_update_at
-from apps.status_pages.updates.instructions import collect_notices, get_instructing_updates
+from apps.status_pages.updates.instructions import collect_notices, filter_withdrawable, get_instructing_updates
 from apps.status_pages.updates.lifecycle import (
     MAX_CHANNEL_LENGTH,
     MAX_SUBJECT_LENGTH,
     MAX_TEXT_LENGTH,
     NARROWEST_FIRST,
     resolve_audiences,
+    select_phase,
 )
 from apps.status_pages.updates.message_templates import MessageTemplate
 from apps.status_pages.updates.posting import AUDIENCE_LABELS
-from apps.status_pages.updates.resolution import find_resolution_audience, get_resolution_text
+from apps.status_pages.updates.resolution import describe_cancelled_runs, find_resolution_audience, get_resolution_text
 from apps.status_pages.updates.run_status import describe_phase
 from apps.timeline.models import Visibility
 from rollback_portal.text import format_count
@@ -50,6 +52,7 @@ AUDIENCE_CHOICES = (
 )
 INTERVAL_MINUTES = (5, 15, 30, 60)
 UPDATE_FIELDS = ("text", "instructions", "data_loss_notice", "subject", "phase", "next_update_minutes", "channel")
+RESOLUTION_TEXTS = ("text", "subject", "instructions", "data_loss_notice")
 
 
 class ComposerForm(forms.Form):
@@ -66,7 +69,7 @@ class ComposerForm(forms.Form):
         required=False,
         max_length=MAX_TEXT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Shown above the updates until it is withdrawn.",
+        help_text="Shown above the updates until it is withdrawn or the incident is resolved.",
     )
     data_loss_notice = forms.CharField(
         label=DATA_LOSS_NOTICE,
@@ -123,6 +126,19 @@ class ComposerForm(forms.Form):
     @property
     def is_external(self) -> bool:
         return any(audience != Visibility.INTERNAL for audience in self.audiences)
+
+    @property
+    def is_premature_resolution(self) -> bool:
+        """Whether the submitted update has the phase "Resolved" although the incident is open."""
+        is_resolution = self.is_bound and not self.is_note and self["phase"].data == IncidentState.RESOLVED
+        return is_resolution and self.incident.resolved_at is None
+
+    @property
+    def resolution_values(self) -> dict[str, str]:
+        """The input that the Resolve form takes over: an external update, if the user may send it."""
+        if not (self.is_external and may_post_update(self.person, self.incident)):
+            return {}
+        return {"audience": self.audiences[-1]} | {name: self[name].data or "" for name in RESOLUTION_TEXTS}
 
     @property
     def permission(self) -> PermissionResult:
@@ -241,7 +257,7 @@ class ComposerForm(forms.Form):
                 instructions=normalize_newlines(values.get("instructions", "")),
                 data_loss_notice=normalize_newlines(values.get("data_loss_notice", "")),
                 subject=values.get("subject", ""),
-                phase=values.get("phase") or self.incident.state,
+                phase=select_phase(self.incident, values.get("phase")),
                 channel=values.get("channel", ""),
                 has_team_copy=has_team_copy and audience == widest,
                 created_at=database_now(),
@@ -251,62 +267,89 @@ class ComposerForm(forms.Form):
         ]
 
 
+class UpdateIdsField(forms.MultipleChoiceField):
+    """Accepts an update that is no longer a choice, because someone can withdraw it while the form is open."""
+
+    def valid_value(self, value: str) -> bool:
+        return True
+
+
 class ResolutionForm(ResolveForm):
     """Resolves an incident, with a drafted update if the user may send one."""
 
     text = forms.CharField(required=False, max_length=MAX_TEXT_LENGTH, widget=forms.Textarea(attrs={"rows": 3}))
     data_loss_notice = ComposerForm.base_fields["data_loss_notice"]
-    withdrawn = forms.MultipleChoiceField(
-        label="Withdraw instructions", required=False, widget=forms.CheckboxSelectMultiple
+    # Shown only if they were written in the composer.
+    subject = ComposerForm.base_fields["subject"]
+    instructions = forms.CharField(
+        label=INSTRUCTIONS,
+        required=False,
+        max_length=MAX_TEXT_LENGTH,
+        widget=forms.Textarea(attrs={"rows": 2}),
+        help_text="Sent with this update, and stays after the resolution. Clear it unless it still applies.",
     )
+    withdrawn = UpdateIdsField(
+        label="Withdraw instructions",
+        required=False,
+        widget=forms.CheckboxSelectMultiple,
+        help_text="Clear a checkbox to keep that instruction.",
+    )
+    # The checkboxes that the form showed. Any later instruction is withdrawn, because no one chose to keep it.
+    offered = UpdateIdsField(required=False, widget=forms.MultipleHiddenInput)
     # The audience that the form named, so that someone else's public update cannot widen it in the meantime.
     audience = forms.ChoiceField(required=False, choices=AUDIENCE_CHOICES[1:], widget=forms.HiddenInput)
     draft_text = forms.CharField(required=False, widget=forms.HiddenInput)
 
-    def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
+    def __init__(
+        self, data: QueryDict | None = None, *, incident: Incident, person: Person, composed: QueryDict | None = None
+    ) -> None:
+        """`composed` is an update from the composer, which replaces the draft."""
         super().__init__(data, auto_id="resolve_%s")
+        self.cancellation_notice = describe_cancelled_runs(incident, person)
+        self._offer_withdrawal(incident)
         if not may_post_update(person, incident):
-            self.fields = {name: self.fields[name] for name in ResolveForm.base_fields}
+            self.fields = {name: self.fields[name] for name in (*ResolveForm.base_fields, "withdrawn", "offered")}
             return
         informed_audience = find_resolution_audience(incident)
         # The draft quotes the plans of all runs, so one tap must not send it to anyone who could not follow them.
         may_suggest_loss = (
             informed_audience == Visibility.STAKEHOLDER
+            and not composed
             and not incident.duplicates.exists()
             and len(get_environment_ids(copy_for_viewer(incident, FULL_VISIBILITY))) == 1
             and not incident.rollbacks.exclude(environment=incident.environment_id).exists()
         )
         loss = data_loss.draft_data_loss_update(incident) if may_suggest_loss else ""
         text = get_resolution_text(incident) if informed_audience else ""
-        self.initial = {
+        self.initial |= {
             "text": text,
             "draft_text": text,
             "data_loss_notice": loss,
             "audience": informed_audience,
         }
+        if composed:
+            self.initial |= {name: composed[name] for name in (*RESOLUTION_TEXTS, "audience") if composed.get(name)}
         self.recipients = Visibility.PUBLIC if self["audience"].value() == Visibility.PUBLIC else Visibility.STAKEHOLDER
         self.fields["text"].label = f"Update for {AUDIENCE_LABELS[self.recipients]}"
         self.fields["text"].widget.attrs["placeholder"] = text  # which is also sent if the field is emptied
         if approval.get_required_approval(incident, self.recipients, by=person):
             self.fields["text"].help_text = "It is published once it is approved."
-        self._offer_withdrawal(incident)
 
     def _offer_withdrawal(self, incident: Incident) -> None:
         updates = list(get_instructing_updates(incident))
+        self.withdrawable = filter_withdrawable(updates, incident)
         self.kept_notices = collect_notices(updates).data_loss
-        updates = [update for update in updates if update.active_instructions]
-        if not updates:
-            del self.fields["withdrawn"]
-            return
-        field = cast("forms.MultipleChoiceField", self.fields["withdrawn"])
-        field.choices = [(update.pk, update.instructions) for update in updates]
-        field.help_text = "Clear a checkbox to keep that instruction."
-        # An update from before the notice had its own field may describe the loss in its instructions.
-        older_updates = [update for update in updates if update.data_loss_notice is None]
-        if older_updates and data_loss.has_accepted_data_loss(incident):
-            field.help_text = "Keep any that are about the data loss."
-            updates = [update for update in updates if update not in older_updates]
-        self.initial["withdrawn"] = [update.pk for update in updates]
+        self.kept_instructions = collect_notices(
+            [update for update in updates if update not in self.withdrawable]
+        ).instructions
+        field = cast("UpdateIdsField", self.fields["withdrawn"])
+        field.choices = [(update.pk, update.instructions) for update in self.withdrawable]
+        self.initial["withdrawn"] = self.initial["offered"] = [update.pk for update in self.withdrawable]
+        if self.is_bound:  # if the form is shown again, instructions that were posted meanwhile are selected too
+            self.data = data = cast("QueryDict", self.data).copy()
+            for update in self.withdrawable:
+                if str(update.pk) not in data.getlist("offered"):
+                    data.update({"offered": str(update.pk), "withdrawn": str(update.pk)})
 
     def clean(self) -> None:
         # An unchanged draft is generated again when it is posted, because the health may have changed since.
@@ -315,7 +358,12 @@ class ResolutionForm(ResolveForm):
 
     @property
     def has_written_update(self) -> bool:
-        return bool(self.cleaned_data.get("text") or self.cleaned_data.get("data_loss_notice"))
+        return any(self.cleaned_data.get(name) for name in RESOLUTION_TEXTS)
+
+    @property
+    def kept_update_ids(self) -> list[UUID]:
+        cleared = set(self.cleaned_data["offered"]) - set(self.cleaned_data["withdrawn"])
+        return [update.pk for update in self.withdrawable if str(update.pk) in cleared]
 
 
 def _format_interval(minutes: int) -> str:

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Max, Q, QuerySet
 from django.db.models.functions import Now
 
-from apps.accounts.permissions import Principal
+from apps.accounts.permissions import Actor, Principal
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.status_pages import events, status_labels
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update
+from apps.status_pages.updates.data_loss import has_accepted_data_loss
 from apps.status_pages.updates.posting import VISIBLE_AUDIENCES, lock_incident
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
@@ -99,6 +101,28 @@ def withdraw_instructions(update: Update, *, by: Principal) -> None:
     """Remove an update's instructions from pages and later messages. Idempotent. Raises ForbiddenError."""
     incident = lock_incident(update.incident.merged_into_id or update.incident_id, update.organisation_id)
     may_post_update(by, incident).raise_if_denied()
+    _withdraw_instructions(update, incident, by=by)
+
+
+def withdraw_on_resolution(incident: Incident, by: Actor, kept_update_ids: Collection[UUID]) -> None:
+    """Withdraw the instructions of a locked incident and its duplicates, including those that `by` cannot see."""
+    updates = filter_instructing(Update.objects.filter(build_incident_filter(incident.pk)))
+    for update in filter_withdrawable(list(updates.exclude(pk__in=kept_update_ids).order_by("created_at")), incident):
+        _withdraw_instructions(update, incident, by=by)
+
+
+def filter_withdrawable(updates: Sequence[Update], incident: Incident) -> list[Update]:
+    """Return the updates whose instructions end with the incident.
+
+    An update from before the data loss notice had its own field may describe the loss in its instructions.
+    """
+    updates = [update for update in updates if update.active_instructions]
+    if any(update.data_loss_notice is None for update in updates) and has_accepted_data_loss(incident):
+        return [update for update in updates if update.data_loss_notice is not None]
+    return updates
+
+
+def _withdraw_instructions(update: Update, incident: Incident, *, by: Actor) -> None:
     active = Update.objects.filter(pk=update.pk, instructions_withdrawn_at=None).exclude(instructions="")
     withdrawn_count = active.update(instructions_withdrawn_at=Now())
     if withdrawn_count:

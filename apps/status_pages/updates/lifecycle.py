@@ -19,6 +19,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.notifications.time_format import format_local_time
 from apps.status_pages import events
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
@@ -71,7 +72,7 @@ def post_update(
     audience: str,  # internal, stakeholder or public
     text: str,
     next_update_minutes: int | None = None,  # None for the default interval; NOT_SCHEDULED removes the deadline
-    phase: str | None = None,  # defaults to the incident's state
+    phase: str | None = None,  # see `select_phase`
     channel: str = "",  # a chat channel to post an internal update in as well
     subject: str = "",
     instructions: str = "",  # what readers need to do
@@ -97,7 +98,7 @@ def post_update(
         "subject": subject,
         "instructions": instructions,
         "data_loss_notice": notice,
-        "phase": _validate_phase(phase or incident.state),
+        "phase": select_phase(incident, phase),
         "has_team_copy": has_team_copy,
     }
     if audience == Visibility.INTERNAL and channel.strip():
@@ -148,7 +149,7 @@ def record_overdue(incident: Incident) -> bool:
     )
     if overdue_events.exists():
         return False
-    due_text = f"{locked_incident.next_update_at:%H:%M} UTC"
+    due_text = format_local_time(locked_incident.organisation, locked_incident.next_update_at)
     record_event(events.UPDATE_OVERDUE, locked_incident, by=SYSTEM, incident=locked_incident, promised=due_text)
     return True
 
@@ -159,7 +160,10 @@ def _validate_audience(audience: str) -> str:
     return audience
 
 
-def _validate_phase(phase: str) -> str:
+def select_phase(incident: Incident, phase: str | None) -> str:
+    """Return an update's phase, by default the incident's state. An open incident is never announced as resolved."""
+    if not phase or phase == IncidentState.RESOLVED:
+        return incident.state
     if phase not in IncidentState.values:
         raise InvalidInputError(f"Phase must be one of: {', '.join(IncidentState.values)}.", field="phase")
     return phase

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from datetime import datetime
 from itertools import zip_longest
 from uuid import UUID
 
@@ -30,7 +31,7 @@ AUDIENCE_LABELS = {
 
 def publish_update(
     incident: Incident,
-    fields: Mapping[str, str | bool | None],
+    fields: Mapping[str, str | bool | datetime | None],
     *,
     by: Actor,
     next_update_minutes: int | None,
@@ -58,7 +59,7 @@ def publish_update(
         visibility=update.audience,
         whom=AUDIENCE_LABELS[Visibility(update.audience)],
         text=update.text,
-        instructions=join_notices(update.instructions, update.data_loss_notice),
+        instructions=join_notices(update.active_instructions, update.data_loss_notice),
         data_loss_notice=update.data_loss_notice or "",
         next_update_at=next_update_at,
     )

@@ -6,23 +6,28 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
+from apps.accounts.permissions import can_see
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import RESOLVED
 from apps.incidents.impact import get_firing_alerts, get_overall_health
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.rollbacks.proposals import get_runs_cancelled_by_resolution
 from apps.status_pages.events import UPDATE_POSTED
 from apps.status_pages.models import PendingUpdate, Update
-from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PHASES
+from apps.status_pages.status_labels import ENDED_WHILE_FAILING, INSTRUCTIONS_KEPT, PHASES
 from apps.status_pages.updates import approval, playbook_messages
 from apps.status_pages.updates.follow_ups import create_follow_up_checklist
-from apps.status_pages.updates.posting import lock_incident, publish_update
+from apps.status_pages.updates.instructions import get_instructing_updates
+from apps.status_pages.updates.posting import VISIBLE_AUDIENCES, lock_incident, publish_update
 from apps.timeline.audit_log import SYSTEM, System
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
+from rollback_portal.text import format_count, join_names
 
 RESOLVED_PHASE = IncidentState.RESOLVED
+APPROVAL_PENDING = "The update that announces the end needs approval before it is posted."
 
 
 @event_handler("announce resolutions", RESOLVED, UPDATE_POSTED, eager=True)
@@ -33,7 +38,12 @@ def announce_resolution(event: Event) -> None:
         return
     if event.kind == UPDATE_POSTED.name and event.visibility == Visibility.INTERNAL:
         return
-    submissions = PendingUpdate.objects.filter(incident=incident, phase=RESOLVED_PHASE)
+    audience = find_resolution_audience(incident)
+    if audience is None:
+        return
+    submissions = PendingUpdate.objects.filter(
+        incident=incident, phase=RESOLVED_PHASE, audience__in=VISIBLE_AUDIENCES[audience]
+    )
     if not submissions.filter(created_at__gte=incident.marked_resolved_at or incident.resolved_at).exists():
         post_resolution(incident)
 
@@ -106,6 +116,31 @@ def get_resolution_text(incident: Incident) -> str:
     health = get_overall_health(incident)
     is_failing = health.exceeds_threshold or health.smoke_test_failed_at or get_firing_alerts(incident).exists()
     return ENDED_WHILE_FAILING if is_failing else PHASES[RESOLVED_PHASE]
+
+
+def describe_cancelled_runs(incident: Incident, person: Person) -> str:
+    """Name the waiting rollbacks that resolving the incident cancels, or return ""."""
+    runs = list(get_runs_cancelled_by_resolution(incident))
+    names = [run.reference for run in runs if can_see(person, run)]
+    if hidden_count := len(runs) - len(names):
+        names.append(f"{format_count(hidden_count, 'rollback')} that you cannot access")
+    if not names:
+        return ""
+    return f"Resolving cancels {join_names(names, 'and')}, which {'has' if len(runs) == 1 else 'have'} not started."
+
+
+def list_resolution_effects(incident: Incident, person: Person) -> list[str]:
+    """Say what became of the instructions of an incident that `person` has just resolved, and if its end must wait."""
+    effects = []
+    updates = Update.objects.filter(build_incident_filter(incident.pk))
+    if any(update.active_instructions for update in get_instructing_updates(incident)):
+        effects.append(INSTRUCTIONS_KEPT)
+    elif updates.filter(instructions_withdrawn_at__gte=incident.marked_resolved_at).exists():
+        effects.append("Its instructions were withdrawn.")
+    audience = find_audience_awaiting_resolution(incident)
+    if audience and approval.get_required_approval(incident, audience, by=person):
+        effects.append(APPROVAL_PENDING)
+    return effects
 
 
 def _get_resolver(incident: Incident) -> Person | System:

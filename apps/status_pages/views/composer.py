@@ -16,6 +16,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
 from apps.incidents.views import get_internal_incident, submit_note
+from apps.status_pages.subscribers.confirmations import describe_update_delivery
 from apps.status_pages.updates.forms import UPDATE_FIELDS, ComposerForm
 from apps.status_pages.updates.lifecycle import post_to_audiences
 from apps.status_pages.updates.message_templates import list_templates, render_template
@@ -36,7 +37,7 @@ def compose(request: Request, pk: UUID) -> HttpResponse:
             filled_form.insert_template(render_template(incident, template_name))
             return _render_composer(request, filled_form)
         form.permission.raise_if_denied()
-        if form.is_valid():
+        if form.is_valid() and not form.is_premature_resolution:  # for which the composer offers to resolve
             next_url = submit_note(request, incident, form) if form.is_note else _submit_update(request, form)
             return _redirect_after_save(request, next_url)
     except ApplicationError as error:
@@ -52,7 +53,7 @@ def _submit_update(request: Request, form: ComposerForm) -> str:
     if isinstance(outcome, ApprovalRequest):
         messages.info(request, "Approval requested. The update will be published once it is approved.")
         return reverse("status_pages:pending_updates", args=[form.incident.pk])
-    messages.success(request, "Update posted.")
+    messages.success(request, f"Update posted. {describe_update_delivery(outcome)}".strip())
     return form.incident.get_absolute_url()
 
 

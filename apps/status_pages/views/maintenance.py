@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from uuid import UUID
 
 from django.contrib import messages
@@ -18,8 +19,10 @@ from apps.core.forms import add_form_error
 from apps.deployments.models import ReleaseWindow
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.calendar import get_calendar
+from apps.status_pages.maintenance.publishing import describe_publication
 from apps.status_pages.models import Component, Maintenance, StatusPage
 from apps.status_pages.status_page.components import HISTORY_PERIOD
+from apps.status_pages.subscribers.confirmations import describe_maintenance_delivery
 from apps.status_pages.views.maintenance_forms import EditMaintenanceForm, MaintenanceForm
 from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
@@ -34,13 +37,15 @@ def maintenance_list(request: Request) -> HttpResponse:
     form = MaintenanceForm(request.POST or None, components=_list_components(request), window=window)
     if form.is_valid():
         try:
+            submitted_at = timezone.now()
             outcome = lifecycle.announce(request.organisation, form.to_announcement(), by=request.person, window=window)
-            return _redirect_after_save(request, outcome, "Maintenance scheduled and published on the status page.")
+            return _redirect_after_save(request, outcome, "Maintenance scheduled.", submitted_at)
         except ApplicationError as error:
             add_form_error(form, error)
     is_page_public = StatusPage.objects.filter(organisation=request.organisation, open=True).exists()
     if form.is_bound or window or "new" in request.GET:
-        form_context = {"form": form, "is_page_public": is_page_public}
+        publication = describe_publication(request.organisation.pk)
+        form_context = {"form": form, "is_page_public": is_page_public, "publication": publication}
         return render(request, "status_pages/new_maintenance.html", form_context, status=422 if form.errors else 200)
     now = timezone.now()
     calendar = get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD, include_withdrawn=True)
@@ -57,8 +62,9 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
     form = EditMaintenanceForm(request.POST or None, components=_list_components(request), maintenance=maintenance)
     if form.is_valid():
         try:
+            submitted_at = timezone.now()
             outcome = lifecycle.revise(maintenance, form.to_announcement(), by=request.person)
-            return _redirect_after_save(request, outcome, "Maintenance updated on the status page.")
+            return _redirect_after_save(request, outcome, "Maintenance updated.", submitted_at)
         except ApplicationError as error:
             add_form_error(form, error)
     context = {"form": form, "maintenance": maintenance, "stage": maintenance.get_state(timezone.now())}
@@ -68,20 +74,21 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def cancel_maintenance(request: Request, pk: UUID) -> HttpResponse:
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
-    lifecycle.cancel(get_or_404(Maintenance, request, pk=pk), by=request.person)
-    messages.success(
-        request, "Maintenance marked as cancelled on the status page. Subscribers will be notified by email."
-    )
-    return redirect("status_pages:maintenance")
+    submitted_at = timezone.now()
+    maintenance = lifecycle.cancel(get_or_404(Maintenance, request, pk=pk), by=request.person)
+    return _redirect_after_save(request, maintenance, "Maintenance cancelled.", submitted_at)
 
 
 def _redirect_after_save(
-    request: Request, outcome: Maintenance | ApprovalRequest, success_message: str
+    request: Request, outcome: Maintenance | ApprovalRequest, success_message: str, submitted_at: datetime
 ) -> HttpResponse:
     if isinstance(outcome, ApprovalRequest):
-        messages.info(request, "Approval requested. The announcement will be published once it is approved.")
+        messages.info(request, "Approval requested. Nothing is published or sent until it is approved.")
         return redirect(outcome.url)
-    messages.success(request, f"{success_message} Subscribers will be notified by email.")
+    if outcome.changed_at < submitted_at:
+        messages.info(request, "This was already saved. No new messages were sent.")
+    else:
+        messages.success(request, f"{success_message} {describe_maintenance_delivery(outcome)}")
     return redirect("status_pages:maintenance")
 
 

@@ -22,13 +22,11 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views import get_internal_incident, render_action_form
 from apps.status_pages.models import Update
-from apps.status_pages.permissions import may_post_update
-from apps.status_pages.status_labels import INSTRUCTIONS_KEPT
+from apps.status_pages.subscribers.confirmations import describe_update_delivery
 from apps.status_pages.updates.follow_ups import create_follow_up_checklist
 from apps.status_pages.updates.forms import ResolutionForm
-from apps.status_pages.updates.instructions import get_instructing_updates, withdraw_instructions
 from apps.status_pages.updates.lifecycle import post_to_audiences
-from apps.status_pages.updates.resolution import get_resolution_text
+from apps.status_pages.updates.resolution import APPROVAL_PENDING, get_resolution_text, list_resolution_effects
 from apps.web.requests import Request
 
 
@@ -37,7 +35,11 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
     """Resolve the incident, asking for confirmation first if a threshold is breached or an alert is firing."""
     incident = get_internal_incident(request, pk)
     may_lead(request.person, incident).raise_if_denied()
-    form = ResolutionForm(request.POST if request.method == "POST" else None, incident=incident, person=request.person)
+    if "from_composer" in request.POST:
+        form = ResolutionForm(incident=incident, person=request.person, composed=request.POST)
+    else:
+        data = request.POST if request.method == "POST" else None
+        form = ResolutionForm(data, incident=incident, person=request.person)
     if not form.is_valid():
         return render_action_form(request, incident, form, "Resolve incident")
     if not form.is_confirmed and incident.resolved_at is None:
@@ -55,11 +57,13 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
         return response
     show_dst_notes(request, form)
     messages.success(request, "Incident resolved.")
-    kept_updates = () if may_post_update(request.person, incident) else get_instructing_updates(incident)
-    if any(update.active_instructions for update in kept_updates):
-        messages.info(request, INSTRUCTIONS_KEPT)
-    if isinstance(outcome, ApprovalRequest):
-        messages.info(request, "Approval requested. The update will be published once it is approved.")
+    effects = list_resolution_effects(get_internal_incident(request, pk), request.person)
+    if isinstance(outcome, Update):
+        effects += ["Update posted.", describe_update_delivery(outcome)]
+    elif outcome and APPROVAL_PENDING not in effects:
+        effects.append(APPROVAL_PENDING)
+    if effects:
+        messages.info(request, " ".join(effects))
     return redirect(incident)
 
 
@@ -69,10 +73,13 @@ def _resolve_and_post(incident: Incident, form: ResolutionForm, *, by: Person) -
     values = form.cleaned_data
     lock_rules_shared(incident.organisation_id)  # posting needs it, and it precedes the incident in the lock order
     resolved = lifecycle.resolve(
-        incident, by=by, anyway=form.is_confirmed, note=values["note"], resolved_at=values["resolved_at"]
+        incident,
+        by=by,
+        anyway=form.is_confirmed,
+        note=values["note"],
+        resolved_at=values["resolved_at"],
+        kept_update_ids=form.kept_update_ids,
     )
-    for update in get_instructing_updates(incident).filter(pk__in=values.get("withdrawn", ())):
-        withdraw_instructions(update, by=by)
     if not form.has_written_update:
         return None
     outcome = post_to_audiences(
@@ -80,6 +87,8 @@ def _resolve_and_post(incident: Incident, form: ResolutionForm, *, by: Person) -
         [form.recipients],
         by=by,
         text=values["text"] or get_resolution_text(resolved),
+        subject=values["subject"],
+        instructions=values["instructions"],
         data_loss_notice=values["data_loss_notice"],
     )
     create_follow_up_checklist(resolved)
