@@ -13,7 +13,7 @@ from apps.detection.models import PageRequest
 from apps.incidents import lifecycle as incidents
 from apps.paging import alert_paging
 from apps.paging.models import Page
-from apps.people.on_call.rotations import create_override
+from apps.people.on_call.rotations import create_override, set_rotation
 from apps.readiness.checks import paging as paging_check
 from apps.readiness.context import build_context
 from tests.communications.support.paging import list_page_events, list_paged_addresses, run_workers, skip_minutes
@@ -53,6 +53,15 @@ def test_empty_levels_are_skipped_at_once(team):
     Person.objects.filter(pk=team.secondary.pk).update(active=False)
     team.page()
     assert list_paged_addresses() == [team.manager.email]
+
+
+def test_administrators_are_paged_until_a_schedule_starts(team):
+    team.schedule(primary=None, secondary=None, manager=None)
+    first_day = timezone.localdate() + timedelta(days=7)
+    people = [team.primary, team.secondary]
+    set_rotation(team.admin.organisation, by=team.admin, duty="primary", people=people, first_day=first_day)
+    team.page()
+    assert list_paged_addresses() == [team.admin.email]
 
 
 def test_users_without_access_or_channel_are_skipped_and_reported(team, stella):

@@ -6,16 +6,18 @@ from datetime import UTC, date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 from apps.accounts import lifecycle
-from apps.accounts.models import Role
+from apps.accounts.models import Role, Rotation
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.people.on_call import rotations, schedule
 from apps.people.on_call.schedule import ShiftPattern, get_shift_at
 from apps.timeline.audit_log import SYSTEM
+from tests.editor_pages import OpenForm
 from tests.people.on_call_fixtures import beth, rotation, theo
 from tests.support.clients import make_api_client, sign_in
 
@@ -140,3 +142,74 @@ def test_editing_a_rotation_keeps_the_running_shift(team, ada, rotation, theo, b
 
     lifecycle.deactivate_person(theo, by=ada)
     assert schedule.list_on_call(team.pk)[0].person == beth
+
+
+@pytest.fixture
+def future_rotation(team, ada, theo, beth):
+    first_day = timezone.localdate() + timedelta(days=10)
+    return rotations.set_rotation(team, by=ada, duty="primary", people=[theo, beth], first_day=first_day)
+
+
+def test_no_one_is_on_call_before_the_first_shift(team, ada, theo, beth, future_rotation) -> None:
+    start = datetime.combine(future_rotation.first_day, time(9), ZoneInfo(team.time_zone))
+    assert schedule.list_on_call(team.pk, start - timedelta(seconds=1)) == []
+    assert schedule.list_on_call(team.pk, start)[0].person == theo
+
+    (listed,) = make_api_client(ada, "read").get("/api/v1/on-call").json()["items"]
+    assert (listed["person"], datetime.fromisoformat(listed["next"][0]["starts_at"])) == (None, start)
+    page = sign_in(ada).get("/people/on-call/")
+    assert "data-schedule-gap" in page.text
+    form = page.context["sections"][0].form
+    assert [form[name].initial for name in ("person_0", "person_1", "first_day")] == [theo.pk, beth.pk, start.date()]
+    shifts = [shift for day in page.context["calendar"].days for shift in day.shifts]
+    assert (shifts[0].period.person, shifts[0].starts_at) == (theo, start)
+
+
+def test_gap_starts_after_the_running_shift_and_an_override_covers_it(team, ada, rotation, theo, beth) -> None:
+    now = timezone.now()
+    (running,) = schedule.list_on_call(team.pk)
+    first_day = timezone.localdate() + timedelta(days=20)
+    edited = rotations.set_rotation(team, by=ada, duty="primary", people=[beth, theo], first_day=first_day)
+    assert schedule.list_on_call(team.pk)[0].person == theo
+    gap = schedule.find_gap(schedule.list_rotations(team.pk)[0], now)
+    assert gap == (running.until, edited.starts_at)
+
+    rotations.create_override(edited, by=ada, person=ada, starts_at=gap.since, ends_at=gap.until)
+    assert schedule.find_gap(schedule.list_rotations(team.pk)[0], now) is None
+
+
+def test_schedule_without_a_start_date_starts_at_once_with_its_first_user(team, ada, theo, beth) -> None:
+    created = rotations.set_rotation(team, by=ada, duty="primary", people=[theo, beth], hands_over_at=time(23, 59))
+    morning = datetime.combine(created.first_day, time(3), ZoneInfo(team.time_zone))
+    assert schedule.list_on_call(team.pk, morning)[0].person == theo
+
+
+def test_schedule_from_an_earlier_version_keeps_its_user_on_call(team, ada, future_rotation) -> None:
+    Rotation.objects.update(starts_at=None)
+    (before,) = schedule.list_on_call(team.pk)
+    assert OpenForm(sign_in(ada), "/people/on-call/", "person_0").save() == 302
+    after = schedule.list_on_call(team.pk)[0]
+    assert (after.person, after.until) == (before.person, before.until)
+    assert schedule.list_on_call(team.pk, before.until)[0].person != before.person
+
+
+def test_saving_a_schedule_without_users_needs_confirmation(team, ada, rotation, theo) -> None:
+    form = OpenForm(sign_in(ada), "/people/on-call/", "person_0")
+    assert form.save(person_0="", person_1="") == 422
+    assert form.save() == 422
+    assert form.save(person_0=str(theo.pk), confirm_deletion="on") == 302
+    assert [member.person for member in rotation.members.all()] == [theo]
+
+    form = OpenForm(sign_in(ada), "/people/on-call/", "person_0")
+    assert form.save(person_0="") == 422
+    assert form.save(confirm_deletion="on") == 302
+    assert not Rotation.objects.exists()
+
+
+def test_ending_an_override_twice_returns_to_the_page(team, rotation, theo, beth, settings) -> None:
+    now = timezone.now()
+    override = rotations.create_override(rotation, by=theo, person=beth, starts_at=now, ends_at=now + timedelta(days=1))
+    browser, headers = sign_in(theo), {"Referer": f"{settings.BASE_URL}/people/on-call/", "Accept": "text/html"}
+    for _ in range(2):
+        response = browser.post(reverse("people:end_override", args=[override.pk]), headers=headers)
+        assert response["Location"].endswith("/people/on-call/")

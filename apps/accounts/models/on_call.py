@@ -20,12 +20,14 @@ class Rotation(OrganisationRow):
 
     The person on call receives the notifications that rules address to `role`. Without a role, the rotation is only
     displayed. After an edit, `kept_person` stays on call until `kept_until`, the end of the shift that was running.
+    No member has a shift before `starts_at`. Without it, the shifts repeat backwards from `first_day`.
     """
 
     duty = models.CharField(max_length=12, choices=Duty)
     role = TenantForeignKey(Role, null=True, related_name="rotations")
     days = models.PositiveSmallIntegerField(default=7)
     first_day = models.DateField()  # start of the first person's shift
+    starts_at = models.DateTimeField(null=True)  # null if last saved by version 0.11.0 or earlier
     hands_over_at = models.TimeField()
     time_zone = models.CharField(max_length=64)
     kept_person = TenantForeignKey(Person, null=True, related_name="+", on_delete=models.SET_NULL, db_index=False)

@@ -31,7 +31,9 @@ class NewRotation(rest_api.Body):
         None, description="The role whose notifications go to the on-call user: a slug from GET /roles."
     )
     days: int = Field(7, description="Shift length in days.")
-    first_day: date | None = Field(None, description="Start date of the first user's shift. Defaults to today.")
+    first_day: date | None = Field(
+        None, description="The schedule starts at `hands_over_at` on this date. By default, it starts now."
+    )
     hands_over_at: time = time(9)
     time_zone: str = Field("", description="Defaults to the organisation's time zone.")
 
@@ -111,7 +113,7 @@ class RotationResponse(rest_api.ResponseSchema):
 
 @router.get("/on-call", response=rest_api.Page[RotationResponse], summary="List current and upcoming on-call shifts")
 def list_on_call(request: Request, listing: Query[rest_api.Listing]) -> rest_api.Page[RotationResponse]:
-    """Schedules are sorted by escalation level. `person` is null if every member has been deactivated.
+    """Schedules are sorted by escalation level. `person` is null before the first shift, or if no member is active.
 
     `person`, `until` and `next` are the effective schedule: they include current and future overrides.
     """

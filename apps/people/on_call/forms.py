@@ -15,10 +15,11 @@ from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import AssigneeField
 from apps.core.pickers.picker import Picker
-from apps.people.on_call.schedule import Shift, get_shift_at, get_shift_pattern
+from apps.people.on_call.schedule import Shift, get_current_or_first_shift
 from apps.people.roles.staffing import find_unused_roles
 from apps.people.roles.widgets import RoleSelect
 
+DELETION_FIELD = "confirm_deletion"
 EXTRA_PERSON_FIELDS = 3  # empty fields for adding people
 SHIFT_LENGTH_CHOICES = ((7, "Weekly"), (1, "Daily"), (14, "Every two weeks"))
 DEFAULT_ROLE_BY_DUTY = {
@@ -46,7 +47,7 @@ class RotationForm(EditForm):
         label="First shift start date",
         required=False,
         widget=forms.DateInput({"type": "date"}, format="%Y-%m-%d"),
-        help_text="Defaults to today.",
+        help_text="The schedule starts at the handover time on this date. Leave empty to start now.",
     )
     time_zone = forms.CharField(label="Time zone", max_length=64, required=False)
 
@@ -58,6 +59,7 @@ class RotationForm(EditForm):
         people_picker: Picker,
         data: QueryDict | None = None,
     ) -> None:
+        self.rotation = rotation
         person_ids: list[UUID] = []
         roles = Role.objects.filter(organisation=organisation).order_by("name")
         initial: dict[str, object] = {"time_zone": organisation.time_zone}
@@ -65,7 +67,7 @@ class RotationForm(EditForm):
             field_names = ("role", "days", "hands_over_at", "time_zone")
             initial = {name: getattr(rotation, name) for name in field_names}
             # Start from the current shift, so that saving the form unchanged leaves the schedule as it is.
-            shift = get_shift_at(get_shift_pattern(rotation), timezone.now())
+            shift = get_current_or_first_shift(rotation, timezone.now())
             person_ids = _list_members_from(rotation, shift)
             initial["first_day"] = shift.starts_at.date()
         else:
@@ -97,6 +99,24 @@ class RotationForm(EditForm):
         person_fields = [name for name in self.fields if name.startswith("person_")]
         self.order_fields(person_fields)
         self.field_groups = {"Users and first shift": [*person_fields, "first_day"]}
+
+    def clean(self) -> dict[str, Any] | None:
+        """Saving without users deletes the rotation, so add a checkbox that confirms it."""
+        if not self.errors and not self.get_rotation_fields()["people"]:
+            if self.rotation is None:
+                self.add_error("person_0", "Select at least one user.")
+            elif DELETION_FIELD not in self.data:
+                self.fields[DELETION_FIELD] = forms.BooleanField(
+                    label="Delete this schedule and its overrides",
+                    required=False,
+                    widget=forms.CheckboxInput({"autofocus": True}),
+                )
+                self.order_fields([DELETION_FIELD])
+                self.add_error(DELETION_FIELD, "No users are selected. Select a user, or confirm the deletion.")
+        return super().clean()
+
+    def _is_removed_field_changed(self, name: str, base_hash: str) -> bool:
+        return name != DELETION_FIELD and super()._is_removed_field_changed(name, base_hash)
 
     def get_rotation_fields(self) -> dict[str, Any]:
         """Return the keyword arguments for `set_rotation`. A person selected twice is listed once."""

@@ -47,7 +47,8 @@ def set_rotation(
 ) -> Rotation | None:
     """Set the ordered members of the `duty` rotation. An empty list deletes the rotation and its overrides.
 
-    The running shift keeps its end and its person, unless they cannot be on call. `first_day` defaults to today.
+    The running shift keeps its end and its person, unless they cannot be on call. No other member is on call before
+    the handover on `first_day`. Without `first_day`, the first member's shift starts today, at once.
     Permissions are not checked, because a script may assign roles afterwards; readiness reports missing ones.
     Raises ForbiddenError or InvalidInputError.
     """
@@ -58,11 +59,14 @@ def set_rotation(
         raise InvalidInputError(f"The start date must be in the years {MIN_YEAR} to {MAX_YEAR}.", field="first_day")
 
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)  # serialises concurrent edits
+    today = timezone.localdate(timezone=ZoneInfo(zone))
+    hands_over_at = hands_over_at.replace(second=0, microsecond=0, tzinfo=None)
     rotation_fields = {
         "role": role,
         "days": days,
-        "first_day": first_day or timezone.localdate(timezone=ZoneInfo(zone)),
-        "hands_over_at": hands_over_at.replace(second=0, microsecond=0, tzinfo=None),
+        "first_day": first_day or today,
+        "starts_at": datetime.combine(first_day or today, hands_over_at if first_day else time.min, ZoneInfo(zone)),
+        "hands_over_at": hands_over_at,
         "time_zone": zone,
         **_keep_running_shift(organisation, duty),
     }

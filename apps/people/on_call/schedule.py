@@ -42,10 +42,17 @@ class RoleContacts(NamedTuple):
 
 
 class RunningShift(NamedTuple):
-    """`person` is None if every member is inactive."""
+    """`person` is None if the rotation has not started, or every member is inactive."""
 
     person: Person | None
     ends_at: datetime
+
+
+class Gap(NamedTuple):
+    """A period in which no one is on call."""
+
+    since: datetime
+    until: datetime
 
 
 class OnCallAssignment(NamedTuple):
@@ -123,13 +130,33 @@ def iter_periods(rotation: Any, start: datetime, end: datetime) -> Iterator[OnCa
     """Yield who is on call from `start` to `end`, with one period for each shift or override."""
     cursor = start.astimezone(UTC)
     while cursor < end:
-        period = get_on_call(rotation, cursor)
-        if period is None:  # no one is on call, so skip ahead to the next override
-            override_starts = [row.starts_at for row in rotation.unexpired_overrides if row.starts_at > cursor]
-            cursor = min(override_starts, default=end)
-            continue
+        period = find_next_period(rotation, cursor)
+        if period is None or period.since >= end:
+            return
         cursor = period.until.astimezone(UTC)
         yield replace(period, until=cursor)
+
+
+def find_next_period(rotation: Any, after: datetime) -> OnCall | None:
+    """Return who is on call at `after` or, if no one is, the first period that follows."""
+    starts = [after, rotation.starts_at, *(override.starts_at for override in rotation.unexpired_overrides)]
+    for start in sorted(start for start in starts if start and start >= after):
+        if period := get_on_call(rotation, start):
+            return period
+    return None
+
+
+def find_gap(rotation: Rotation, now: datetime) -> Gap | None:
+    """Return the first period before the rotation's start that neither a kept shift nor an override covers."""
+    cursor = now
+    while rotation.starts_at and cursor < rotation.starts_at:
+        period = find_next_period(rotation, cursor)
+        if period is None:
+            return None
+        if period.since > cursor:
+            return Gap(cursor, period.since)
+        cursor = period.until
+    return None
 
 
 def list_assignments(rotations: Iterable[Any], now: datetime) -> list[OnCallAssignment]:
@@ -150,11 +177,11 @@ def list_assignments(rotations: Iterable[Any], now: datetime) -> list[OnCallAssi
 def list_upcoming(rotation: Rotation, now: datetime) -> list[OnCall]:
     """Return the periods after the current one in the effective schedule, which includes overrides."""
     periods: list[OnCall] = []
-    period = get_on_call(rotation, now)
+    current = get_on_call(rotation, now)
+    period = find_next_period(rotation, current.until if current else now)
     while period and len(periods) < UPCOMING_SHIFT_COUNT:
-        period = get_on_call(rotation, period.until)
-        if period:
-            periods.append(period)
+        periods.append(period)
+        period = find_next_period(rotation, period.until)
     return periods
 
 
@@ -164,8 +191,16 @@ def get_running_shift(rotation: Rotation, now: datetime) -> RunningShift:
     is_kept_person_active = rotation.kept_person and rotation.kept_person.active
     if is_kept_person_active and rotation.kept_until and now < rotation.kept_until:
         return RunningShift(rotation.kept_person, rotation.kept_until)
-    shift = get_shift_at(get_shift_pattern(rotation), now)
+    if rotation.starts_at and now < rotation.starts_at:
+        return RunningShift(None, rotation.starts_at)
+    shift = get_current_or_first_shift(rotation, now)
     return RunningShift(get_scheduled_person(rotation, shift), shift.ends_at)
+
+
+def get_current_or_first_shift(rotation: Rotation, now: datetime) -> Shift:
+    pattern = get_shift_pattern(rotation)
+    shift = get_shift_at(pattern, now)
+    return get_shift(pattern, 0) if rotation.starts_at and shift.number < 0 else shift
 
 
 def get_scheduled_person(rotation: Any, shift: Shift) -> Person | None:

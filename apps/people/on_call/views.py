@@ -39,6 +39,7 @@ class DutySection:
     rotation: Rotation | None
     current: schedule.OnCall | None
     upcoming: list[schedule.OnCall]
+    gap: schedule.Gap | None
     form: RotationForm | None
     override_form: OverrideForm | None
 
@@ -66,7 +67,7 @@ def set_rotation(request: Request, duty: str) -> HttpResponse:
             rotation = rotations.set_rotation(
                 request.organisation, by=request.person, duty=duty, **form.get_rotation_fields()
             )
-            message = "On-call schedule saved."
+            message = "On-call schedule saved." if rotation else "On-call schedule deleted."
             if rotation and rotation.kept_person:  # whoever was on call before the edit finishes their shift
                 message += " The running shift is unchanged."
             messages.success(request, message)
@@ -160,6 +161,7 @@ def _build_section(
         rotation=rotation,
         current=current,
         upcoming=schedule.list_upcoming(rotation, now) if rotation else [],
+        gap=schedule.find_gap(rotation, now) if rotation else None,
         form=RotationForm(request.organisation, duty, rotation, members_picker) if can_edit else None,
         override_form=override_form,
     )
