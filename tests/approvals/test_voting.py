@@ -231,6 +231,8 @@ def test_password_is_taken_in_the_vote_form(team: Any) -> None:
     page = browser.post(f"{url}votes/", {**form, "password": "not the password"}, follow=True)
     assert page.redirect_chain == [(url, 302)]
     assert "Your decision was not recorded." in page.text
+    assert 'aria-describedby="vote-password-error"' in page.text
+    assert 'id="vote-password-error"' in page.text
     assert ["Ten links"] in [row.data.get("accepts") for row in read_post_forms(page.text)]
     assert "not the password" not in str(dict(browser.session))
     assert not approval_request.votes.exists()

@@ -187,6 +187,14 @@ def test_requester_sees_why_they_cannot_approve(scenario: Scenario, pending_roll
     assert submit_vote(sign_in(scenario.rae), pending_rollback).status_code == 403
 
 
+def list_field_errors(html: str) -> list[str]:
+    """Return the approval form's focused fields that refer to an error message below them."""
+    pattern = (
+        r'aria-describedby="([\w-]+?-((?:reject-)?(?:password|confirm))-error)"\s+autofocus[^>]*>\s*<p[^>]+id="\1"'
+    )
+    return [field for _, field in re.findall(pattern, html)]
+
+
 def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     scenario.bad.losses = ["Share links made since then stop opening"]
     scenario.bad.save()
@@ -203,6 +211,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     assert response.status_code == 422
     assert "Type the service name, portal" in response.content.decode()
     assert 'value="checkout"' in response.content.decode()
+    assert list_field_errors(response.text) == ["confirm"]
     assert rollback.approval_request.votes.count() == 0
 
 
@@ -214,6 +223,10 @@ def test_stale_session_reauthenticates_with_vote(scenario: Scenario, pending_rol
     response = submit_vote(browser, pending_rollback, password="no idea")
     assert (response.status_code, pending_rollback.approval_request.votes.count()) == (422, 0)
     assert "Your decision was not recorded." in response.content.decode()
+    assert list_field_errors(response.text) == ["password"]
+    rejection = submit_vote(browser, pending_rollback, decision="reject", note="Wrong target", password="no idea")
+    assert list_field_errors(rejection.text) == ["reject-password"]
+    assert '-reject-title" open>' in rejection.text
     assert submit_vote(browser, pending_rollback, password=PASSWORD).status_code == 302
     assert pending_rollback.approval_request.votes.count() == 1
     page = browser.get(rollback_url(pending_rollback)).content.decode()

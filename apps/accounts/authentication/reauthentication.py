@@ -142,11 +142,12 @@ def store_sso_identification(request: HttpRequest) -> None:
     request.session[SSO_IDENTIFIED_KEY] = {"user": str(request.user.pk), "at": time.time()}
 
 
-def save_pending_form(request: HttpRequest) -> None:
+def save_pending_form(request: HttpRequest, *, error_field: str, error_message: str) -> None:
     """Save an invalid vote or break-glass form in the session, without its password, for `pop_pending_form`."""
     form_data = request.POST.copy()
     for name in UNSAVED_FIELDS:
         form_data.pop(name, None)
+    form_data["error_field"], form_data["error_message"] = error_field, error_message
     request.session[PENDING_FORM_KEY] = {"path": request.path, "form": form_data.urlencode()}
 
 

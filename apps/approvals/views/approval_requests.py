@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from uuid import UUID
 
 from django.contrib import messages
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
@@ -97,7 +97,8 @@ def build_decision_context(
     can_reject = bool(permission) and not approval_request.is_self_approval
     vote_url = reverse("approvals:create_vote", args=[approval_request.pk])
     vote_form = PanelForm(vote_url, (("content_hash", approval_request.content_hash),))
-    submitted = read_submitted_vote(pop_pending_form(request, vote_url))
+    pending_form = pop_pending_form(request, vote_url) or QueryDict()
+    submitted = read_submitted_vote(pending_form)
     facts = get_facts(approval_request)
     shows_reason = may_read_reason(request.person, [approval_request])
     title = vote_panel.describe_state(approval_request, request.person, can_reject=can_reject)
@@ -126,6 +127,8 @@ def build_decision_context(
         "vote_form": vote_form,
         "confirmation_name": approval_request.confirmation_name,
         "submitted": submitted,
+        "error_field": pending_form.get("error_field", ""),
+        "error_message": pending_form.get("error_message", ""),
         "can_approve": bool(permission),
         "can_reject": can_reject,
     }
@@ -139,12 +142,13 @@ def create_vote(request: Request, pk: UUID) -> HttpResponse:
     page_url = get_next_url(request, default=reverse("approvals:detail", args=[approval_request.pk]))
     try:
         if password_error := verify_inline_password(request):
-            raise InvalidInputError(password_error)
+            raise InvalidInputError(password_error, field="password")
         require_recent_sign_in(request, next_url=page_url)
         lifecycle.cast_vote(approval_request, VoteForm(request.POST).to_ballot(), by=request.person)
     except InvalidInputError as error:
-        messages.error(request, f"{error.message} Your decision was not recorded.")
-        save_pending_form(request)
+        message = f"{error.message} Your decision was not recorded."
+        messages.error(request, message)
+        save_pending_form(request, error_field=str(error.extra.get("field", "")), error_message=message)
     return redirect(page_url)
 
 

@@ -43,6 +43,8 @@ def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
         "verb": "start" if is_start else "continue",
         "facts": [] if is_start else get_facts(approval_request),
         "return_url": request.path,
+        "error_field": pending_form.get("error_field", ""),
+        "error_message": pending_form.get("error_message", ""),
         "submitted": {
             "accepts": pending_form.getlist("accepts"),
             "confirm": pending_form.get("confirm", ""),
@@ -60,12 +62,12 @@ def start_without_approval(request: Request, pk: UUID) -> HttpResponse:
     page_url = reverse("approvals:confirm_bypass", args=[approval_request.pk])
     try:
         if password_error := verify_inline_password(request):
-            raise InvalidInputError(password_error)
+            raise InvalidInputError(password_error, field="password")
         require_recent_sign_in(request, next_url=page_url)
         data = clean_or_raise(BreakGlassStartForm(request.POST))
         bypass.start_without_approval(approval_request, by=request.person, **data)
     except InvalidInputError as error:
         messages.error(request, error.message)
-        save_pending_form(request)
+        save_pending_form(request, error_field=str(error.extra.get("field", "")), error_message=error.message)
         return redirect(page_url)
     return redirect(approval_request.url)

@@ -149,12 +149,13 @@ def fields(form: BaseForm) -> dict[str, object]:
 
 
 @register.simple_block_tag
-def dialog(content: str, id: str, title: str, lead: str = "") -> SafeString:
+def dialog(content: str, id: str, title: str, lead: str = "", is_open: bool = False) -> SafeString:
     """Wrap `content` in a modal dialog. A button's `commandfor` opens it, and `command="close"` closes it."""
     return format_html(
-        '<dialog class="dialog" id="{0}" aria-labelledby="{0}-title"><h2 id="{0}-title">{1}</h2>{2}{3}</dialog>',
+        '<dialog class="dialog" id="{0}" aria-labelledby="{0}-title"{4}><h2 id="{0}-title">{1}</h2>{2}{3}</dialog>',
         id,
         title,
         format_html("<p>{}</p>", lead) if lead else "",
         content,
+        " open" if is_open else "",
     )

@@ -78,7 +78,7 @@ def _render_with_error(
 ) -> HttpResponse:
     messages.error(request, error_message)
     context = build_page_context(request, get_rollback_or_404(request, rollback.pk))
-    context["error_field"] = field
+    context |= {"error_field": field, "error_message": error_message}
     return render(request, "rollbacks/detail.html", context, status=status)
 
 

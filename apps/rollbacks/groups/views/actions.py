@@ -75,7 +75,7 @@ def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
 
 def _render_with_error(request: Request, pk: UUID, message: str, field: str = "", status: int = 422) -> HttpResponse:
     messages.error(request, message)
-    return render_page(request, pk, error_field=field, status=status)
+    return render_page(request, pk, error_field=field, error_message=message, status=status)
 
 
 def _get_group_or_404(request: Request, pk: UUID) -> RollbackGroup:

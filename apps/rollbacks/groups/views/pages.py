@@ -63,7 +63,9 @@ def build_panel_context(request: Request, progress: GroupProgress, options: Pane
     }
 
 
-def render_page(request: Request, pk: UUID, *, error_field: str = "", status: int = 200) -> HttpResponse:
+def render_page(
+    request: Request, pk: UUID, *, error_field: str = "", error_message: str = "", status: int = 200
+) -> HttpResponse:
     """Render a rollback group's page. The approval form keeps what the user had entered."""
     # Live updates resume from this event. Read it before the page's data, so that no change in between is missed.
     cursor = get_latest_seq(request.organisation.pk)
@@ -75,6 +77,7 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
         **build_panel_context(request, progress, options),
         "cursor": cursor,
         "error_field": error_field,
+        "error_message": error_message,
         "services": list(dict.fromkeys(member.rollback.service for member in progress.members)),
     }
     return render(request, "rollbacks/groups/detail.html", context, status=status)
