@@ -15,7 +15,7 @@ from apps.accounts.permissions import filter_visible_to, may
 from apps.checklists import lifecycle
 from apps.checklists.models import Item
 from apps.checklists.permissions import may_check_off
-from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
+from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE
 from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import NotFoundError
 from apps.core.forms import capture_form_errors
@@ -43,6 +43,11 @@ class ItemResultForm(EditForm):
         widget=forms.Textarea(attrs={"rows": 2}),
         help_text="A URL, metrics or other supporting details.",
     )
+
+    def __init__(self, item: Item, data: QueryDict | None = None) -> None:
+        super().__init__(data, initial={"result": item.state})
+        if item.state == OPEN:  # the field still accepts it, from a page that was loaded while the item was closed
+            self.fields["result"].widget.choices = [choice for choice in RESULT_CHOICES if choice[0] != UNDONE]
 
 
 class CheckOffForm(forms.Form):
@@ -90,7 +95,7 @@ def assign_task(request: Request, pk: UUID) -> HttpResponse:
 def item_detail(request: Request, pk: UUID) -> HttpResponse:
     """Show an item with its completion history."""
     item = _get_item_or_404(request, pk)
-    form = ItemResultForm(initial={"result": item.state})
+    form = ItemResultForm(item)
     return render(request, "checklists/item.html", _build_item_context(request, item, form))
 
 
@@ -115,11 +120,12 @@ def check_off_item(request: Request) -> HttpResponse:
 def check_off_item_with_note(request: Request, pk: UUID) -> HttpResponse:
     """Set an item's result with a note and evidence."""
     item = _get_item_or_404(request, pk)
-    form = ItemResultForm(request.POST, initial={"result": item.state})
-    if not form.is_valid():
-        return render(request, "checklists/item.html", _build_item_context(request, item, form), status=422)
-    lifecycle.set_item_result(item, by=request.person, **form.cleaned_data)
-    return redirect(item)
+    form = ItemResultForm(item, request.POST)
+    if form.is_valid():
+        with capture_form_errors(form):
+            lifecycle.set_item_result(item, by=request.person, **form.cleaned_data)
+            return redirect(item)
+    return render(request, "checklists/item.html", _build_item_context(request, item, form), status=422)
 
 
 def _get_item_or_404(request: Request, item_id: UUID | str) -> Item:

@@ -91,3 +91,14 @@ def test_item_closed_by_tracker_is_unattributed_and_can_be_reopened(browser_for,
     browser_for(ian).post(reverse("checklists:complete_item"), {"completion": f"{item.pk}:undone"})
     item.refresh_from_db()
     assert (item.state, item.is_closed_externally) == ("open", False)
+
+
+def test_only_a_closed_item_offers_reopen(browser_for, ian, item):
+    browser, url = browser_for(ian), reverse("checklists:complete_item_with_note", args=[item.pk])
+    page_url = reverse("checklists:item", args=[item.pk])
+    assert 'value="undone"' not in browser.get(page_url).text
+    assert browser.post(url, {"result": "undone"}).context["form"].has_error("result")
+
+    browser.post(url, {"result": "done"})
+    assert 'value="undone"' in browser.get(page_url).text
+    assert [browser.post(url, {"result": "undone"}).status_code for _ in range(2)] == [302, 302]
