@@ -138,7 +138,7 @@ MIDDLEWARE = [
     "apps.portal.assets.static_files.StaticFilesMiddleware",
     "csp.middleware.CSPMiddleware",
     "apps.portal.http.errors.RestoreInProgressMiddleware",  # before any middleware that queries the database
-    "django.contrib.sessions.middleware.SessionMiddleware",
+    "apps.web.session_middleware.SessionMiddleware",
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",

@@ -47,6 +47,16 @@ def test_switch_is_audited_and_replaces_the_session(demo_people: dict[str, Perso
     assert client.post(SWITCH, {"account": "founder", "next": "https://elsewhere.example/"})["Location"] == "/"
 
 
+@pytest.mark.parametrize("headers", [{}, {"HX-Request": "true"}])
+def test_late_request_of_the_old_session_keeps_the_new_cookie(
+    demo_people: dict[str, Person], settings, headers
+) -> None:
+    client, old_page = sign_in(demo_people["incident-commander"], force=True), Client()
+    old_page.cookies[settings.SESSION_COOKIE_NAME] = client.session.session_key
+    client.post(SWITCH, {"account": "founder"})
+    assert settings.SESSION_COOKIE_NAME not in old_page.get("/demo/actions/", headers=headers).cookies
+
+
 def test_switch_requires_a_signed_in_post_with_csrf_token(demo_people: dict[str, Person]) -> None:
     client = sign_in(demo_people["stakeholder"], enforce_csrf_checks=True, force=True)
     assert client.get(SWITCH, {"account": "founder"}).status_code == 405
