@@ -10,14 +10,14 @@ TIMEOUT_SECONDS = 3.0  # the first request also triggers lazy imports
 STARTUP_BLOCKERS = {"no_worker", "worker_starting"}
 
 
-def is_ready(listen_address: ListenAddress) -> bool:
-    """Return True once pages are served and a worker has finished its self-test.
+def is_ready(listen_address: ListenAddress, instance_id: str) -> bool:
+    """Return True once this instance serves pages and a worker has finished its self-test.
 
     Other problems that `/readyz` reports are ignored, because some, such as a freeze after a restore, can only be
     fixed in the running portal.
     """
     status, body = _get_readyz(listen_address)
-    if status != 200:
+    if status != 200 or _parse_instance_id(body) != instance_id:  # another process can take the port during start-up
         return False
     return not any(blocker in STARTUP_BLOCKERS for blocker in _parse_blockers(body))
 
@@ -26,6 +26,13 @@ def list_blockers(listen_address: ListenAddress) -> list[str]:
     """Return the codes of the reasons why rollbacks cannot run."""
     _status, body = _get_readyz(listen_address)
     return _parse_blockers(body)
+
+
+def _parse_instance_id(body: bytes) -> str | None:
+    try:
+        return str(json.loads(body)["instance"])
+    except ValueError, KeyError, TypeError:
+        return None
 
 
 def _parse_blockers(body: bytes) -> list[str]:

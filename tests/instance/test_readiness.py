@@ -3,9 +3,11 @@
 import json
 import os
 import subprocess
+from typing import Any
 
 import httpx
 import pytest
+from django.test import Client
 
 from rollback_portal.instance import children, environment, readiness
 from rollback_portal.instance.data_dir import ROOT, DataDir
@@ -52,5 +54,17 @@ def test_probes_and_scrapes_work_with_custom_hosts(data_paths: DataDir, monkeypa
 def test_launcher_waits_for_a_worker_but_not_for_a_freeze_to_be_lifted(
     status: int, blockers: list[str], is_ready: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(readiness, "_get_readyz", lambda _: (status, json.dumps({"blockers": blockers}).encode()))
-    assert readiness.is_ready(ListenAddress("127.0.0.1", 8000, "up")) is is_ready
+    body = json.dumps({"blockers": blockers, "instance": "ours"}).encode()
+    monkeypatch.setattr(readiness, "_get_readyz", lambda _: (status, body))
+    assert readiness.is_ready(ListenAddress("127.0.0.1", 8000, "up"), "ours") is is_ready
+
+
+@pytest.mark.parametrize("body", [b'{"blockers": [], "instance": "theirs"}', b'{"blockers": []}', b"[]", b"<html>"])
+def test_launcher_ignores_another_process_on_its_port(body: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(readiness, "_get_readyz", lambda _: (200, body))
+    assert not readiness.is_ready(ListenAddress("127.0.0.1", 8000, "up"), "ours")
+
+
+def test_probe_names_its_instance_only_to_the_launcher(db: None, client: Client, settings: Any) -> None:
+    assert client.get("/readyz?for=launcher").json()["instance"] == settings.INSTANCE
+    assert "instance" not in client.get("/readyz").json()

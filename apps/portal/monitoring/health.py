@@ -94,6 +94,8 @@ def readiness(request: HttpRequest) -> JsonResponse:
         **_serialize_engine_status(report.engine),
         "broker": get_broker_status(),
     }
+    if purpose == "launcher":
+        body["instance"] = settings.INSTANCE
     return JsonResponse(body, status=200 if is_ready else 503)
 
 

@@ -268,7 +268,7 @@ class Startup:
                 self._supervisor.start(children.build_worker(number, self._env))
             self._supervisor.wait_for(
                 "the portal",
-                lambda: readiness.is_ready(self._listen_address),
+                lambda: readiness.is_ready(self._listen_address, self._env["PORTAL_INSTANCE"]),
                 timeout=READY_TIMEOUT_SECONDS,
                 required_children=("web", "worker"),
             )
