@@ -67,7 +67,7 @@ def paging_option(request: Request) -> HttpResponse:
     may_declare(request.person).raise_if_denied()
     form = DeclareForm(request.GET, person=request.person, environment_id=request.GET.get("environment"))
     option = build_paging_option(request.person, form, request.GET)
-    return render(request, "paging/_declaration_option.html", {"paging": option})
+    return render(request, "paging/_declaration_option.html", {"paging": option, "form": form})
 
 
 @require_POST

@@ -76,6 +76,15 @@ def test_form_declares_incident_with_three_fields(browser_for, ian, environment)
     assert (incident.title, incident.commander) == ("Links fail", ian)
 
 
+def test_declaration_form_links_to_the_open_incidents_of_the_environment(browser_for, ian, environment):
+    incident, browser = IncidentFactory(environment=environment), browser_for(ian)
+    urls = [reverse(name, query={"environment": environment.pk}) for name in ("incidents:new", "paging:paging_option")]
+    assert [browser.get(url).text.count("data-open-incident>") for url in urls] == [1, 1]
+    assert "data-open-incident>" not in browser.get(reverse("paging:paging_option")).text
+    lifecycle.resolve(incident, by=ian)
+    assert [browser.get(url).text.count("data-open-incident>") for url in urls] == [0, 0]
+
+
 def test_double_submit_declares_one_incident(browser_for, ian, environment):
     form_data = {"title": "Links fail", "severity": "P1", "environment": environment.pk}
     browser = browser_for(ian)

@@ -25,6 +25,8 @@ from apps.incidents.page.timeline import FILTER_GROUPS, TimelineFilter
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.web.pickers import get_picker
 
+MAX_OPEN_INCIDENTS = 3  # listed on the declaration form
+
 
 class DeclareForm(forms.Form):
     """Declares an incident. Only the title, severity and environment are required."""
@@ -80,6 +82,7 @@ class DeclareForm(forms.Form):
         self, data: QueryDict | None = None, *, person: Person, environment_id: str | None = None, **kwargs: Any
     ) -> None:
         super().__init__(data, **kwargs)
+        self.person = person
         severity_field = self.fields["severity"]
         assert isinstance(severity_field, forms.ChoiceField)
         severity_field.choices = terms.get_severity_choices(person.organisation_id)
@@ -107,6 +110,11 @@ class DeclareForm(forms.Form):
             return []
         values = (self["additional_environments"].value() or [])[:MAX_SELECTIONS]
         return [field.initial, *filter(None, map(field.picker.resolve_instance, values))]
+
+    def list_open_incidents(self) -> list[Incident]:
+        """Return the latest open incidents of the selected environments, which this one could duplicate."""
+        incidents = Incident.objects.visible_to(self.person).active().filter(drill=None)
+        return list(incidents.affecting_any(self.list_selected_environments()).order_by("-number")[:MAX_OPEN_INCIDENTS])
 
     @property
     def required_fields(self) -> list[forms.BoundField]:
