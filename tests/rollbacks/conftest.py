@@ -143,13 +143,15 @@ class Scenario:
         )
 
     def run_first_step(self, rollback: Rollback) -> Rollback:
-        """Stop as soon as step 1 has succeeded, like a worker that shuts down.
+        return self.run_and_interrupt(rollback, rollback.steps.filter(position=1, state="succeeded").exists)
 
-        `run` tests `until` only when the engine waits, and on a slow machine a short check fails without a wait.
+    def run_and_interrupt(self, rollback: Rollback, when: Callable[[], bool]) -> Rollback:
+        """Stop as soon as `when` holds, like a worker that shuts down. Use it to arm a fault in the middle of a run.
+
+        `run` tests `until` only when the engine waits, and on a slow machine a short check ends without a wait.
         """
-        has_succeeded = rollback.steps.filter(position=1, state="succeeded").exists
-        with patch.object(loop.shutting_down, "is_set", has_succeeded):
-            return self.run(rollback, until=lambda _: has_succeeded())
+        with patch.object(loop.shutting_down, "is_set", when):
+            return self.run(rollback, until=lambda _: when())
 
 
 @pytest.fixture(autouse=True)

@@ -84,7 +84,7 @@ def test_refused_read_waits_for_retry_and_changes_production_once(
     if phase == "reconciliation":
         scenario.outside.inject_fault(kind="reset_after", slug="vercel")
     if phase != "baseline":
-        scenario.run(rollback, until=lambda run: run.attempts.exists())
+        scenario.run_and_interrupt(rollback, rollback.attempts.exists)
     scenario.outside.inject_fault(kind="status", slug="vercel", status=401, reads=True, times=999)
     assert get_stop(scenario.run(rollback)) == ("needs_operator", "credentials", 401, phase)
     assert list_attempt_states(rollback) == attempt_states
