@@ -261,6 +261,11 @@ class RunOutcome:
         return self.verdict is OutcomeVerdict.UNKNOWN
 
     @property
+    def compared_paths(self) -> list[PathOutcome]:
+        """Omit the paths that had no result yet when others settled the verdict. They are not read again."""
+        return [row for row in self.paths if self.is_unknown or row.after.state is not PathState.UNKNOWN]
+
+    @property
     def worse_paths(self) -> list[PathOutcome]:
         return [row for row in self.paths if row.verdict is OutcomeVerdict.WORSE]
 

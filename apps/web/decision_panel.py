@@ -173,6 +173,7 @@ class Risks:
     summary: str = ""  # follows them, such as "The plan lists no data loss."
     accept_verb: str = ""  # such as "approve", if this reader gets the checkboxes
     accepted: frozenset[str] = frozenset()  # what a refused submission had checked
+    is_partial: bool = False  # the full plan is not known yet, and can add to them
 
     @property
     def ranked(self) -> list[Risk]:
@@ -203,6 +204,8 @@ class Risks:
         if len(counted) > loss_count:
             counts.append(format_count(len(counted) - loss_count, "risk"))
         text = " and ".join(counts) or "Cannot be undone"
+        if counts and self.is_partial and not to_accept:
+            return f"At least {text}"
         return f"Accept {text} to {self.accept_verb}" if to_accept else text
 
 

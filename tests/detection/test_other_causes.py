@@ -205,7 +205,7 @@ def test_configuration_is_restored_only_by_a_person(calm_scenario, watch, older_
     assert_waits(calm_scenario, rollback, "restore_configuration")
     assert rollback.target == calm_scenario.good
     change = get_changes(calm_scenario, rollback)["changes"][-1]
-    assert (change["kind"], change["text"]) == ("configuration", "ALLOWED_HOSTS changed.")
+    assert (change["kind"], change["text"]) == ("configuration", "A change to ALLOWED_HOSTS was reported.")
     assert find_form_target(Incident.objects.active().get()).deployment == calm_scenario.good
 
     assert calm_scenario.run(calm_scenario.approve(rollback)).state == "succeeded"

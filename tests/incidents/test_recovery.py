@@ -290,7 +290,7 @@ def test_healthy_probe_after_an_alert_and_a_run_is_the_recovery_and_markers_name
     hotfix = history.rollback(incident, decided=10, operation="ship_build")
     assert {mark["label"]: mark["at"] for mark in build_chart(incident).marks if mark["dotted"]} == {
         f"{rollback.reference} rollback sent": rollback.first_call_at,
-        f"{hotfix.reference} build started": hotfix.first_call_at,
+        f"{hotfix.reference} fix started": hotfix.first_call_at,
     }
     Rollback.objects.filter(pk=rollback.pk).update(approved_at=None, state="cancelled", first_call_at=None)
     external_labels = [mark["label"] for mark in build_chart(incident, external=True).marks]

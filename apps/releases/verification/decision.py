@@ -206,8 +206,7 @@ def _build_dependency_verdict(
 
 def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdict:
     """Return the verdict on a release that was replaced before its window ended."""
-    elapsed = format_duration(max(replaced_at - evidence.window.start, timedelta()))
-    summary = f"Replaced after {elapsed} of a {format_duration(evidence.window.length)} window."
+    summary = "Replaced before its latest verification had finished."
     assessments = _assess(evidence, replaced_at)
     details = _describe(assessments, explained={Status.FAILED})
     return Verdict(

@@ -213,7 +213,7 @@ def _add_rollback(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep, pr
     panel = replace(
         panel,
         changes=Changes(transitions=(transition,), facets=_build_facets(recommended, source)),
-        risks=Risks(tuple(_iter_risks(recommended, source)), summary=UNKNOWN_LOSS_TEXT),
+        risks=Risks(tuple(_iter_risks(recommended, source)), summary=UNKNOWN_LOSS_TEXT, is_partial=True),
         note=step.note if is_restore else note,
     )
     query = urlencode(recommended.form_params)

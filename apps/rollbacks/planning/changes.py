@@ -122,7 +122,8 @@ def _iter_period_changes(period: LivePeriod, earlier: Sequence[LivePeriod]) -> I
     elif not is_reconfigured:
         yield Change(ChangeKind.CODE, at, f"{version} was deployed again.")
     if is_reconfigured:
-        yield Change(ChangeKind.CONFIGURATION, at, f"{format_names(names) if names else 'The configuration'} changed.")
+        subject = format_names(names) if names else "the configuration"
+        yield Change(ChangeKind.CONFIGURATION, at, f"A change to {subject} was reported.")
     if deployment.migrations and is_new_build:
         migrations = format_names([migration["id"] for migration in deployment.migrations])
         yield Change(ChangeKind.SCHEMA, at, f"{version} was registered with {migrations}.")

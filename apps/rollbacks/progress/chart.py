@@ -40,7 +40,7 @@ START_LABELS = {
     EffectKind.RELEASE: "Rollback sent",
     EffectKind.DATA: "Data change",
     EffectKind.CONFIGURATION: "Config change",
-    EffectKind.BUILD: "Build started",
+    EffectKind.BUILD: "Fix started",  # the first request can create a branch, long before any build
     EffectKind.FLAGS: "Flag change",
     EffectKind.OTHER: "Started",
 }

@@ -284,7 +284,9 @@ def build_risks(
         items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", detail, code="loss_unknown"))
     changes_data = any(member.effects.find(EffectKind.DATA) for member in review.members)
     is_lossless = is_complete and not changes_data and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
-    return Risks(tuple(items), summary="The plan lists no data loss." if is_lossless else "")
+    return Risks(
+        tuple(items), summary="The plan lists no data loss." if is_lossless else "", is_partial=not is_complete
+    )
 
 
 def build_precautions_risk(precautions: Sequence[str]) -> Risk:

@@ -46,6 +46,7 @@ def test_risks_are_ranked_and_only_those_to_accept_are_counted() -> None:
 
     assert (Risks(items).severe, Risks(items).others) == ([loss, loss_elsewhere, final, schema], [offline, old])
     assert Risks(items).severe_heading == "2 data losses and 1 risk"
+    assert Risks(items, is_partial=True).severe_heading == "At least 2 data losses and 1 risk"
     assert Risks(items, accept_verb="approve").severe_heading == "Accept 1 data loss and 1 risk to approve"
 
 

@@ -11,6 +11,8 @@ from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.deployments.services import lifecycle
 from apps.health.conditions.store import end_condition, open_condition
 from apps.health.models import HOST_SOURCE, ConditionEnding, ConditionKind, ReleaseObservation, VerificationSample
+from apps.health.path_types import PathState
+from apps.health.run_outcome import OutcomeVerdict, PathOutcome, PathReading, RunOutcome
 from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
@@ -91,7 +93,7 @@ def test_configuration_that_an_ineffective_rollback_kept_is_blamed_next(scenario
 
     recent = get_recent_changes(incident)
 
-    assert "ALLOWED_HOSTS changed." in [change.text for change in recent.changes]
+    assert "A change to ALLOWED_HOSTS was reported." in [change.text for change in recent.changes]
     assert recent.caution.concern == "restore_configuration"
     assert not may_be_default(incident, older)
 
@@ -332,6 +334,13 @@ def test_regression_in_both_releases_is_compared_by_size(run, latency_ms, kind):
 
     end_condition(condition, failed_at + timedelta(minutes=2), ConditionEnding.RECOVERED)
     assert not assess_at(run, 500).is_still_worse
+
+
+@pytest.mark.parametrize(("verdict", "paths"), [("worse", ["/"]), ("unknown", ["/", "/api"])])
+def test_path_without_a_result_is_listed_only_if_the_outcome_is_unknown(verdict, paths):
+    passing, failing = PathReading(PathState.PASSING, 200), PathReading(PathState.FAILING, 500)
+    rows = (PathOutcome("/", passing, failing), PathOutcome("/api", passing, PathReading()))
+    assert [row.path for row in RunOutcome(OutcomeVerdict(verdict), "", rows).compared_paths] == paths
 
 
 def test_rounds_without_paths_do_not_hide_a_measured_recovery(run):
