@@ -9,6 +9,7 @@
 #   PORTAL_SERVICE      the slug, if the portal has more than one service
 #   PORTAL_ENVIRONMENT  the name, if the service has more than one production environment
 #   PORTAL_IMAGE_DIGEST the image's digest, as sha256:… or IMAGE@sha256:…, which tells builds of one commit apart
+#   PORTAL_FIXES        the rollback whose fault this release fixes, such as RB-7; .portal-gate lifts only its block
 #   PORTAL_REFERENCE    the hosting provider's deployment ID, if you know it
 #   PORTAL_MIGRATION    the release's migrations as ID:KIND[:reversible], separated by spaces, or none
 #   PORTAL_DATA_LOSS    one sentence that says what data a rollback of this release would lose
@@ -78,7 +79,7 @@
   variables:
     PORTAL_SKIPPABLE_COMMAND: gate
   script:
-    - python /tmp/rollback-portal.pyz gate "$@" $policy ${PORTAL_IMAGE_DIGEST:+--image-digest "$PORTAL_IMAGE_DIGEST"} --commit "$PORTAL_COMMIT" -- "$PORTAL_VERSION"
+    - python /tmp/rollback-portal.pyz gate "$@" $policy ${PORTAL_FIXES:+--fixes "$PORTAL_FIXES"} ${PORTAL_IMAGE_DIGEST:+--image-digest "$PORTAL_IMAGE_DIGEST"} --commit "$PORTAL_COMMIT" -- "$PORTAL_VERSION"
 
 .portal-register:
   extends: .portal

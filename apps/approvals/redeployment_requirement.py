@@ -28,7 +28,7 @@ def remove_requirement(organisation: Organisation, *, by: Person) -> PendingChan
         title="Stop requiring approval for each fix after a rollback",
         arguments={},
         affected_permissions=frozenset({APPROVE}),
-        detail="New releases will pass the deploy gate unless a rule requires approval. Rolled-back ones stay blocked.",
+        detail="One responder will be able to name the fix at the deploy gate, unless a rule requires approval.",
     )
     pending_change = request_second_approval(change, by=by)
     if pending_change is None:

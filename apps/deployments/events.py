@@ -121,7 +121,7 @@ PINNED = register_event_kind(
 DEPLOYMENT_BLOCKED = register_event_kind(
     "deployment.blocked", "{version} cannot go live in {service} {environment} until the hold on its server is lifted."
 )
-UNPINNED = register_event_kind("environment.unpinned", "Releases to {service} {environment} are no longer blocked.")
+UNPINNED = register_event_kind("environment.unpinned", "{service} {environment} is no longer pinned to {version}.")
 REDEPLOYMENT_REQUESTED = register_event_kind(
     "deployment.redeployment_asked",
     "{actor} requested a redeployment of {version} to {service} {environment} after the rollback. Root "
@@ -129,6 +129,10 @@ REDEPLOYMENT_REQUESTED = register_event_kind(
 )
 REDEPLOYMENT_ALLOWED = register_event_kind(
     "deployment.redeployment_allowed", "Redeployment of {version} to {service} {environment} was approved."
+)
+FIX_BLOCK_LIFTED = register_event_kind(
+    "environment.fix_block_lifted",
+    "{actor} lifted the block that {rollback} left at the deploy gate of {service} {environment}. {reason}",
 )
 ROLLBACK_MARK_WITHDRAWN = register_event_kind(
     "deployment.rollback_mark_withdrawn",

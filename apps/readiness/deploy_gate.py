@@ -6,26 +6,30 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from django.conf import settings
+from django.db.models import Q
 from django.urls import reverse
 
 from apps.accounts.permissions import FULL_VISIBILITY, ScopedText, Visibility, get_scope
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules import GateApproval
+from apps.core.clock import database_now
 from apps.deployments.freezes import find_release_blocks, format_scope
-from apps.deployments.models import Environment, Freeze, RunPurpose, Service
+from apps.deployments.models import Environment, FixBlock, Freeze, RunPurpose, Service
 from apps.deployments.services import format_archived_reason
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.checks.schema import describe_history_resets
 from apps.readiness.freeze_exemptions import is_exempt
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
-from apps.readiness.rollback_warnings import describe_active_run, list_rollback_warnings
 from apps.releases.gate import (
     Identification,
     Requirement,
     check_requirement,
     find_latest_match,
     find_verdicts,
+    get_fix_block,
+    get_fix_path,
     get_pin_block_reason,
+    has_served,
     identify,
     is_build_rollback,
     is_release,
@@ -34,6 +38,7 @@ from apps.releases.gate import (
     list_failure_warnings,
     list_hold_warnings,
     resolve_release_name,
+    was_live_before,
 )
 from apps.releases.identity import (
     ReleaseIdentity,
@@ -47,9 +52,11 @@ from apps.releases.marking import get_known_bad_reason
 from apps.releases.tracking import get_active_pin
 from apps.releases.verdicts import KNOWN_BAD, Verdict
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes import get_planned_effects
+from apps.rollbacks.outcomes import BUILD_WINDOW, get_planned_effects, is_awaiting_pipeline, reverts_rolled_back_code
 from apps.rollbacks.planning import as_sentence, find_planned_deployment, load_plan
 from apps.rollbacks.states import RollbackState
+from rollback_portal.sdk.contract import ProviderError
+from rollback_portal.sdk.outcomes import sanitise_text
 
 GateCheck = Callable[[Service, Environment, str, str], list[ScopedText]]  # the strings are the version and the commit
 
@@ -64,6 +71,7 @@ class GateResult:
     identification: Identification | None = field(default=None, compare=False)
     requirement: Requirement | None = field(default=None, compare=False)
     rollback: RollbackAssessment | None = field(default=None, compare=False)
+    fix_block: FixBlock | None = field(default=None, compare=False)  # set if it is among the reasons
 
 
 def evaluate_gate(
@@ -73,11 +81,14 @@ def evaluate_gate(
     commit: str = "",
     visibility: Visibility = FULL_VISIBILITY,
     internal_visibility: Visibility | None = None,
+    *,
+    is_planned: bool = False,
 ) -> GateResult:
     """Return whether `version` may be deployed, with every blocking reason. `commit` is empty if unknown.
 
     `version` is a version, a commit or an image name. `visibility` limits the environments that the result may name,
     and `internal_visibility` (by default the same) limits those whose rollback readiness details it may include.
+    A release that `is_planned` counts as the fix for any rollback. For any other, this may call the code host.
     """
     version = version.strip()
     commit = commit.strip()
@@ -92,6 +103,13 @@ def evaluate_gate(
         reasons += [reason.render(visibility) for reason in check(service, environment, version, commit)]
     verdict_reasons = list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
     reasons += verdict_reasons
+    fix_block = None if verdict_reasons or is_planned else get_fix_block(environment)
+    if fix_block and (
+        reason := _check_fix_named(environment, fix_block, resolution, internal_visibility or visibility)
+    ):
+        reasons.append(reason)
+    else:
+        fix_block = None
     # The environment may require a release to be verified in another environment first.
     promotion_check = check_requirement(environment, resolution, visibility)
     if promotion_check and promotion_check.reason:
@@ -99,8 +117,7 @@ def evaluate_gate(
 
     warnings = [identification.warning] if identification.warning else []
     warnings += _list_run_warnings(environment, version, commit, internal_visibility or visibility)
-    if not verdict_reasons:  # otherwise this release is not the fix, and the gate has said so
-        warnings += list_rollback_warnings(environment, version, commit, visibility, internal_visibility or visibility)
+    warnings += [] if reasons else _list_other_rollbacks(environment, resolution, visibility)
     warnings += list_hold_warnings(environment, version, commit)
     warnings += list_failure_warnings(resolution, promotion_check, visibility)
     warnings += list_configuration_warnings(resolution, visibility)
@@ -109,19 +126,79 @@ def evaluate_gate(
     rollback_readiness = assess_release(environment, resolution, internal_visibility or visibility)
     reasons += rollback_readiness.reasons
     warnings += rollback_readiness.warnings
-    passes = not reasons
-    return GateResult(passes, tuple(reasons), tuple(warnings), identification, promotion_check, rollback_readiness)
+    return GateResult(
+        not reasons, tuple(reasons), tuple(warnings), identification, promotion_check, rollback_readiness, fix_block
+    )
+
+
+def _check_fix_named(environment: Environment, block: FixBlock, resolution: Resolution, visibility: Visibility) -> str:
+    """Return why a rollback blocks this release until someone names the fix, or "" if it does not."""
+    name = resolution.name
+    is_replaced_release = ReleaseIdentity(block.version, block.commit).matches_name(name)
+    if has_code_served(environment, resolution) and not is_replaced_release:  # a restart, or another rollback
+        return ""
+    recent_runs = environment.rollbacks.exclude(approved_at=None).filter(compensating=False, cancel_requested=False)
+    recent_runs = recent_runs.filter(Q(finished_at=None) | Q(finished_at__gt=database_now() - BUILD_WINDOW))
+    for run in recent_runs.select_related("target__environment", "plan"):
+        if _has_produced(run, name.text, name.commit):
+            return ""
+        if not run.finished_at and (_deploys_release(run, name.text, name.commit) or is_awaiting_pipeline(run)):
+            return ""
+
+    try:
+        is_reverted = reverts_rolled_back_code(environment, name.commit_hash)
+    except ProviderError as error:
+        detail = sanitise_text(str(error)) if visibility.includes(get_scope(environment)) else ""
+        note = f"The repository could not be checked for a revert. {detail}".strip()
+    else:
+        if is_reverted:
+            return ""
+        note = "" if is_reverted is None else "Its commit messages do not revert every commit that was rolled back."
+    cause = f"by {block.reference}" if block.run_id else "outside the portal"
+    sentences = [
+        f"{block.version} was rolled back in {environment} {cause}, and no one has named the fix.",
+        f"{name} may have the same fault.",
+        note,
+        f"If it has the fix, pass --fixes {block.reference}, or lift the block at",
+        f"{settings.BASE_URL}{get_fix_path(environment)}",
+    ]
+    return " ".join(filter(None, sentences))
+
+
+def has_code_served(environment: Environment, resolution: Resolution) -> bool:
+    """Return whether the release, or another build of its commit, was live in the environment before."""
+    has_other_build_served = any(has_served(build, environment) for build in resolution.other_builds)
+    return has_other_build_served or was_live_before(environment, resolution)
+
+
+def _list_other_rollbacks(environment: Environment, resolution: Resolution, visibility: Visibility) -> list[str]:
+    """Warn a production environment of the others that await a fix, because they get the same code."""
+    if not environment.is_production:
+        return []
+    others = environment.service.environments.filter(archived_at=None).exclude(pk=environment.pk)
+    warnings = [
+        f"{other.fix_blocks[-1].version} was rolled back in {other.name}, and no one has named the fix there."
+        if visibility.includes(get_scope(other))
+        else "Another environment was rolled back, and no one has named the fix there."
+        for other in others.exclude(stored_fix_blocks=[]).order_by("name")
+    ]
+    return list(dict.fromkeys(warnings)) if warnings and not has_code_served(environment, resolution) else []
 
 
 def _list_run_warnings(environment: Environment, version: str, commit: str, visibility: Visibility) -> list[str]:
     """Warn of each approved run that has not ended, unless it is the one that deploys this release."""
     runs = environment.rollbacks.active().select_related("target__environment", "plan").order_by("number")
-    return [
-        describe_active_run(run, parse_name(version), visibility)
-        for run in runs
-        if not run.purpose.deploys_fix  # `check_forward_fix_in_progress` blocks the release instead
-        and not _deploys_release(run, version, commit)
-    ]
+    warnings = []
+    for run in runs:
+        # For a fix, `check_forward_fix_in_progress` blocks the release instead.
+        if run.purpose.deploys_fix or _deploys_release(run, version, commit):
+            continue
+        link = f" See {run.reference}: {settings.BASE_URL}{run.get_absolute_url()}"
+        warnings.append(
+            f"The {run.purpose.noun} of {environment} is queued or in progress. Deploying {parse_name(version)} now "
+            f"can interfere with it.{link if visibility.includes(get_scope(run)) else ''}"
+        )
+    return warnings
 
 
 def _list_history_warnings(environment: Environment, visibility: Visibility) -> list[str]:

@@ -14,8 +14,9 @@ from apps.communications import token_expiry
 from apps.core.parsing.text import clean_name, clean_text
 from apps.databases.schedule import watch_for_migrations
 from apps.deployments import permissions, validation
+from apps.deployments.api import get_environment_or_404
 from apps.deployments.services import resolve_environment, resolve_service
-from apps.readiness import deploy_gate
+from apps.readiness import deploy_gate, fix_naming
 from apps.releases.gate import IdentificationState, Requirement, RequirementState
 from apps.releases.identity import add_digest
 from apps.web import rest_api
@@ -77,6 +78,23 @@ class GateResponse(rest_api.ResponseSchema):
     release: GateRelease | None
     required_verification: RequiredVerification | None = Field(description="Null if the environment has no such rule.")
     rollback_readiness: GateRollbackReadiness | None = Field(description="Null if the environment is archived.")
+    awaits_fix_for: str | None = Field(description="The rollback that blocks the release until someone names its fix.")
+
+
+class NewFix(rest_api.Body):
+    """The rollback whose fault is fixed, and the release that has the fix."""
+
+    rollback: str = Field(max_length=20, description="The gate's `awaits_fix_for`, such as RB-7, or its group's CR-2.")
+    version: str = Field("", max_length=500, description="If it is not a new release, nothing is lifted.")
+    commit: str = Field("", max_length=64)
+    image_digest: str = Field("", max_length=500)
+
+
+class FixResponse(rest_api.ResponseSchema):
+    """Whether naming the fix lifted a block."""
+
+    lifted: bool
+    detail: str
 
 
 @router.get("/gate", response=GateResponse, by_alias=True, summary="Check the deploy gate")
@@ -107,4 +125,24 @@ def ask_gate(request: Request, query: Query[GateQuery]) -> GateResponse:
         release=GateRelease.model_validate(release) if release else None,
         required_verification=RequiredVerification.from_requirement(result.requirement) if result.requirement else None,
         rollback_readiness=GateRollbackReadiness.model_validate(result.rollback) if result.rollback else None,
+        awaits_fix_for=result.fix_block.reference if result.fix_block else None,
     )
+
+
+@router.post("/services/{slug}/environments/{name}/fixes", response=FixResponse, summary="Name the fix for a rollback")
+@rest_api.idempotent
+def name_fix(request: Request, slug: str, name: str, body: NewFix) -> FixResponse:
+    """Lifts the deploy gate's block if `rollback` is the environment's latest that awaits a fix, and otherwise nothing.
+
+    Requires the `write` scope, and accepts a service token. It does not replace a redeployment approval.
+    """
+    rest_api.require_scope(request, rest_api.WRITE)
+    environment = get_environment_or_404(request, slug, name)
+    commit = clean_text(body.commit, "commit", limit=64, required=False)
+    digest = validation.clean_image_digest(body.image_digest)
+    version = clean_name(body.version, "version", limit=500) if body.version else commit
+    release_name = add_digest(version, digest) if version else digest
+    result = fix_naming.name_fix(
+        environment, by=request.actor, rollback=body.rollback, version=release_name, commit=commit
+    )
+    return FixResponse.model_validate(result)

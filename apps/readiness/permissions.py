@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.accounts.permission_codes import ADMINISTER, PROPOSE
+from apps.accounts.permission_codes import ADMINISTER, PROPOSE, REGISTER_DEPLOYMENTS
 from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.models import Environment
@@ -31,3 +31,10 @@ def may_override_gate(person: Actor, environment: Environment) -> PermissionResu
     if may(person, PROPOSE, environment) or may(person, ADMINISTER):
         return ALLOWED
     return deny("Overriding the readiness requirement needs permission to propose a rollback or to administer.")
+
+
+def may_name_fix(person: Actor, environment: Environment) -> PermissionResult:
+    """Decide who may lift the block after a rollback. A pipeline may, because registering a release ends it too."""
+    if may(person, REGISTER_DEPLOYMENTS, environment) or may(person, PROPOSE, environment):
+        return ALLOWED
+    return deny("Lifting the block needs permission to register deployments or to propose a rollback. Ask a responder.")

@@ -28,7 +28,9 @@ def check_planned_release(environment: Environment, deployment: Deployment | Non
     reasons = [reason.render(visibility) for _, reason in list_freeze_blocks(environment)]
     if deployment:
         version = add_digest(deployment.version, deployment.image_digest)
-        gate_reasons = evaluate_gate(environment.service, environment, version, deployment.commit, visibility).reasons
+        gate_reasons = evaluate_gate(
+            environment.service, environment, version, deployment.commit, visibility, is_planned=True
+        ).reasons
         pin_reason = get_pin_block_reason(environment, version, deployment.commit)
         needs_redeployment_approval = pin_reason in gate_reasons
         reasons += [reason for reason in gate_reasons if reason != pin_reason and reason not in reasons]

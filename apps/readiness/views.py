@@ -13,6 +13,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import PendingChange, list_pending_changes
 from apps.accounts.permissions import filter_by_visibility, filter_visible_to
+from apps.approvals.rules import requires_redeployment_approval
 from apps.core.api.problems import RateLimitError
 from apps.core.forms import ReasonForm
 from apps.databases import exemptions
@@ -21,11 +22,13 @@ from apps.deployments.models import Environment
 from apps.deployments.permissions import get_release_visibility, may_manage_services, may_see_releases
 from apps.deployments.views import get_environment_or_404, get_service_or_404, redirect_if_renamed
 from apps.providers.models import Connection
-from apps.readiness import checking, gate_overrides
+from apps.readiness import checking, fix_naming, gate_overrides, permissions
 from apps.readiness.links import get_readiness_url
 from apps.readiness.sections import build_sections, get_results_version
 from apps.readiness.separated_credentials import preview_separation, request_separation
 from apps.readiness.target_suggestions import accept_suggestion
+from apps.releases.gate import get_fix_block
+from apps.releases.tracking import get_active_pin
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -44,6 +47,26 @@ def override_gate(request: Request, slug: str, name: str) -> HttpResponse:
     environment = get_environment_or_404(request, slug, name)
     gate_overrides.create_override(environment, by=request.person, reason=ReasonForm(request.POST).get_reason())
     return redirect(get_readiness_url(environment))
+
+
+@require_http_methods(["GET", "POST"])
+@redirect_if_renamed
+def name_fix(request: Request, slug: str, name: str) -> HttpResponse:
+    """Show the block that a rollback left at the deploy gate; a POST lifts it."""
+    environment = get_environment_or_404(request, slug, name)
+    if request.method == "POST":
+        result = fix_naming.name_fix(environment, by=request.person, rollback=request.POST.get("rollback", ""))
+        messages.add_message(request, messages.SUCCESS if result.lifted else messages.INFO, result.detail)
+        return redirect("readiness:fix", environment.service.slug, environment.name)
+    may_name_fix = permissions.may_name_fix(request.person, environment)
+    (may_name_fix or may_see_releases(request.person, environment)).raise_if_denied()
+    context = {
+        "environment": environment,
+        "fix_block": get_fix_block(environment),
+        "may_name_fix": may_name_fix,
+        "needs_approval": get_active_pin(environment) is not None and requires_redeployment_approval(environment),
+    }
+    return render(request, "readiness/fix.html", context)
 
 
 @require_POST

@@ -14,6 +14,7 @@ from apps.deployments.models import Deployment, Release
 from apps.deployments.services import lock_environment
 from apps.health.assets import accept_broken_assets
 from apps.releases.tracking.conditions import record_live_release
+from apps.releases.tracking.fix_blocks import end_blocks_of_release
 from apps.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import DetailValue, record_event
 from apps.timeline.event_kinds import ReasonDetails
@@ -47,6 +48,7 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     if verdicts:
         details["cleared_in"] = sorted({verdict.environment.name for verdict in verdicts})
     record_event(events.MARKED_GOOD, deployment, details, by=by, reason=reason)
+    end_blocks_of_release(environment, deployment, by=by)
     record_live_release(environment, timezone.now())
     return deployment
 

@@ -143,7 +143,7 @@ def _build_summary(
     return ProductionSummary(
         environment=environment,
         live=environment.live,
-        is_blocked_only_by_gate=environment.pk in gated_ids,
+        is_blocked_only_by_gate=environment.pk in gated_ids or bool(environment.stored_fix_blocks),
         is_pinned_by_provider=bool(pin and pin["holds"]),
         rollback_target=rollback_target,
         live_status=get_live_status(environment),

@@ -9,7 +9,7 @@ inputs:
     description: The base URL of your portal. Plain HTTP to another machine also needs `PORTAL_ALLOW_HTTP` set to `true` in `env`.
     required: true
   token:
-    description: An API token, stored as a secret. `gate` and `verify` require the read scope, and `register` and `smoke-test` the write scope.
+    description: An API token, stored as a secret. `gate` and `verify` require the read scope, and `register`, `smoke-test` and `fixes` the write scope.
     required: true
   version:
     description: The name of the release. Defaults to the tag if there is one, else the commit SHA. Do not use a branch name.
@@ -25,6 +25,9 @@ inputs:
     default: ""
   image_digest:
     description: "The image's digest, as sha256:… or IMAGE@sha256:…, which tells builds of one commit apart. For `gate` and `register`."
+    default: ""
+  fixes:
+    description: The rollback whose fault this release fixes, such as RB-7, which lifts its block. It never lifts a later rollback's. For `gate`.
     default: ""
   reference:
     description: The hosting provider's deployment ID, if you know it. For `register`.
@@ -63,6 +66,7 @@ runs:
         SERVICE: ${{ inputs.service }}
         ENVIRONMENT: ${{ inputs.environment }}
         IMAGE_DIGEST: ${{ inputs.image_digest }}
+        FIXES: ${{ inputs.fixes }}
         REFERENCE: ${{ inputs.reference }}
         MIGRATION: ${{ inputs.migration }}
         DATA_LOSS: ${{ inputs.data_loss }}
@@ -124,7 +128,7 @@ runs:
         where=(${SERVICE:+--service "$SERVICE"} ${ENVIRONMENT:+--environment "$ENVIRONMENT"})
         image=(${IMAGE_DIGEST:+--image-digest "$IMAGE_DIGEST"})
         case "$DO" in
-          gate) python3 "$client" gate "${where[@]}" "${policy[@]}" "${image[@]}" --commit "$COMMIT" -- "$VERSION" ;;
+          gate) python3 "$client" gate "${where[@]}" "${policy[@]}" "${image[@]}" ${FIXES:+--fixes "$FIXES"} --commit "$COMMIT" -- "$VERSION" ;;
           register)
             details=(${DATA_LOSS:+"--data-loss=$DATA_LOSS"})
             set -f  # split the list of migrations without expanding wildcards

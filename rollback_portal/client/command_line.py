@@ -338,6 +338,13 @@ def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser, verif
     for parser in (gate, register, verify):
         parser.add_argument("version", help="version of the release")
         parser.add_argument("--commit", metavar="SHA", help="commit the version was built from")
+    gate.add_argument(
+        "--fixes",
+        metavar="ROLLBACK",
+        action="append",
+        default=[],
+        help="rollback whose fault this version fixes, such as RB-7; lifts its block (repeatable; needs write scope)",
+    )
     register.add_argument("--reference", metavar="ID", help="deployment ID at the hosting provider, if you know it")
     register.add_argument(
         "--migration",

@@ -7,6 +7,7 @@ import sys
 import time
 from argparse import Namespace
 from typing import TypedDict
+from urllib.parse import quote
 
 from rollback_portal.client import lookup, outage_policy
 from rollback_portal.client.api_client import RETRY_DELAYS_SECONDS, PortalClient, RejectedError, UnavailableError
@@ -56,14 +57,12 @@ def check_gate(portal: PortalClient, args: Namespace) -> GateVerdict:
 def _request_verdict(portal: PortalClient, args: Namespace) -> GateVerdict:
     service, environment = lookup.resolve_environment(portal, args.service, args.environment)
     commit = args.commit or _get_ci_commit(args.version)
-    verdict: GateVerdict = portal.get(
-        "/gate",
-        service=service,
-        environment=environment,
-        version=args.version,
-        commit=commit,
-        image_digest=args.image_digest,
-    )
+    fixes_path = f"/services/{quote(service, safe='')}/environments/{quote(environment, safe='')}/fixes"
+    release = {"version": args.version, "commit": commit, "image_digest": args.image_digest}
+    for rollback in " ".join(args.fixes).replace(",", " ").split():  # a CI variable holds a list, or nothing
+        result = portal.post(fixes_path, {"rollback": rollback, **release})
+        print(sanitise(result["detail"]), file=sys.stderr)
+    verdict: GateVerdict = portal.get("/gate", service=service, environment=environment, **release)
     if not args.json:
         for note in _list_notes(verdict):
             print(sanitise(note), file=sys.stderr)

@@ -17,6 +17,7 @@ import yaml
 from apps.accounts.models import Organisation
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks import library
+from apps.releases.tracking.fix_blocks import start_fix_block
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.instance.data_dir import ROOT
@@ -28,6 +29,7 @@ ACTION = yaml.safe_load((ROOT / "pipelines" / "github" / "action.yml").read_text
 JOBS = yaml.safe_load((ROOT / "pipelines" / "gitlab.yml").read_text())
 GOOD, BAD, NEXT = "a" * 40, "b" * 40, "c" * 40
 GATE_OPEN, GATE_CLOSED = 0, 1
+NOTE_PREFIXES = ("Identified as ", "Warning: ", "Lifted the block ")
 
 
 @dataclass
@@ -48,7 +50,7 @@ class Runner:
         variables["PATH"] = f"{self.directory}:{os.environ['PATH']}"
         result = subprocess.run([shell, "-e", "-c", script], env=variables, capture_output=True, text=True)
         # A traceback also exits with 1, so check that stderr has only the notes of `gate`.
-        assert all(line.startswith(("Identified as ", "Warning: ")) for line in result.stderr.splitlines())
+        assert all(line.startswith(NOTE_PREFIXES) for line in result.stderr.splitlines())
         self.stderr = result.stderr
         return result.returncode
 
@@ -107,14 +109,15 @@ def roll_back_to(reference: str) -> None:
 
 
 def test_pushes_to_a_branch_are_blocked_after_a_rollback(runner: Runner) -> None:
-    """GOOD, BAD and NEXT are commit hashes. After the rollback, a new one needs approval or gets a warning."""
+    """GOOD, BAD and NEXT are commit hashes. After the rollback, a new one needs approval or must be named."""
     assert runner.run("register", GOOD, reference="good") == 0
     assert runner.run("register", BAD, reference="bad") == 0
     roll_back_to("good")
     assert [runner.run("gate", sha) for sha in (BAD, NEXT, GOOD)] == [GATE_CLOSED, GATE_CLOSED, GATE_OPEN]
     Organisation.objects.update(requires_redeployment_approval=False)
-    assert runner.run("gate", NEXT) == GATE_OPEN
-    assert f"Warning: {runner.environment} was rolled back to {GOOD}" in runner.stderr
+    start_fix_block(runner.environment, *(Deployment.objects.get(reference=name) for name in ("bad", "good")))
+    assert runner.run("gate", NEXT, fixes=runner.environment.fix_blocks[0].reference) == GATE_OPEN
+    assert "Lifted the block" in runner.stderr
     assert set(Deployment.objects.values_list("version", "commit")) == {(GOOD, GOOD), (BAD, BAD)}
 
 

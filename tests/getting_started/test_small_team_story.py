@@ -119,7 +119,7 @@ def recover(page, simulators, start):
     environment = Environment.objects.get()
     poll_host_now(environment)
     assert not evaluate_gate(environment.service, environment, BAD).passes
-    assert evaluate_gate(environment.service, environment, FIX).passes
+    assert evaluate_gate(environment.service, environment, FIX).fix_block  # the roll-forward lifts it
     page.goto(run_url)
     follow(page, "Roll forward")
     page.locator("#target-menu > summary").click()

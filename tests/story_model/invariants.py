@@ -270,22 +270,24 @@ def check_outcomes(world: World) -> None:
 
 @invariant
 def check_gate(world: World) -> None:
-    """The gate refuses a release whose rollback helped, and passes a fix unless deployments are frozen.
+    """The gate refuses a release whose rollback helped, and passes a new one unless it is frozen or awaits a fix.
 
-    It warns of the portal's latest switch until another release is live.
+    It awaits one after a rollback that helped, and never once the latest release is live.
     """
     model = world.model
     if world.state.active_runs or not (model.switches or model.freeze_ids):
         return
     answer = world.portal.get("/gate", version="v2.0.0", **PRODUCTION)
-    assert answer["pass"] == ("deployments" not in model.freeze_ids), f"The gate's answer for a fix is {answer}."
+    is_open = "deployments" not in model.freeze_ids and not answer["awaits_fix_for"]
+    assert answer["pass"] == is_open, f"The gate's answer for a fix is {answer}."
     for switch in model.switches[-1:]:
-        is_warned = any("/rollbacks/" in warning for warning in answer["warnings"])
         is_settled = model.now - max(model.live_since, model.disrupted_at) >= STABLE_SECONDS
         is_latest_change = model.live == switch.target and model.live_since <= switch.at
-        if is_settled and (is_latest_change or model.live != switch.target):
-            assert is_warned == is_latest_change, f"After {switch}, the gate's answer for a fix is {answer}."
+        if is_settled and model.live == model.releases[-1]:
+            assert not answer["awaits_fix_for"], f"After {switch}, the gate's answer for a fix is {answer}."
         if switch.target.number < switch.previous.number and _get_true_outcome(model, switch) == "better":
+            if is_settled and is_latest_change:
+                assert answer["awaits_fix_for"], f"After {switch}, the gate's answer for a fix is {answer}."
             answer = world.portal.get("/gate", version=switch.previous.version, **PRODUCTION)
             assert not answer["pass"], f"The gate passes {switch.previous.version}, which was rolled back."
 

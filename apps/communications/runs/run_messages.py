@@ -15,7 +15,14 @@ from apps.communications.approvals.approval_messages import format_request_subje
 from apps.deployments.models import Deployment
 from apps.notifications.outbox import fit_subject
 from apps.playbooks.definition import Operation
-from apps.releases.gate import find_verdicts, get_pin_block_reason, list_blocking_rollbacks, resolve_release_name
+from apps.releases.gate import (
+    find_verdicts,
+    get_fix_block,
+    get_fix_path,
+    get_pin_block_reason,
+    list_blocking_rollbacks,
+    resolve_release_name,
+)
 from apps.releases.identity import parse_name
 from apps.releases.tracking import get_active_pin
 from apps.releases.verdicts import KNOWN_BAD
@@ -199,9 +206,12 @@ def describe_deploy_block(run: Rollback) -> list[str]:
     """State what would stop a new release in the run's environment, if anything."""
     environment = run.environment
     pin = get_active_pin(environment)
-    if pin is None:
-        return []
     lines = []
+    if get_fix_block(environment):
+        url = f"{settings.BASE_URL}{get_fix_path(environment)}"
+        lines.append(f"The deploy gate blocks new releases until someone names the fix: {url}")
+    if pin is None:
+        return lines
     if requires_redeployment_approval(environment):
         exempt = [pin.deployment, *environment.deployments.filter(pk__in=pin.exempt_deployment_ids)]
         allowed = list(dict.fromkeys(deployment.version for deployment in exempt if not _is_refused(deployment)))

@@ -4,6 +4,7 @@ from apps.deployments.models.configuration import format_variables
 from apps.deployments.models.connection_roles import NOTIFICATION_ROLES, READ_ONLY_ROLES, ROLES
 from apps.deployments.models.environment_kinds import non_production_filter, parse_kind
 from apps.deployments.models.environments import Environment, EnvironmentConnection
+from apps.deployments.models.fix_blocks import FixBlock
 from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, Occurrence, Schedule, ScheduleInput, is_valid_zone
 from apps.deployments.models.freezes import Freeze, FreezeOrigin, FreezeQuerySet, FreezeState, FreezeSwitch
 from apps.deployments.models.history import LivePeriod, ProductionAccount

@@ -10,6 +10,7 @@ from django.db.models import F, Q
 
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.approvals.rules import is_production
+from apps.deployments.models.fix_blocks import FixBlock
 from apps.deployments.models.former_names import OrFormer
 from apps.deployments.models.host_state import HostState
 from apps.deployments.models.monitoring import DEFAULT_ERROR_THRESHOLD_PERCENT, Monitoring
@@ -28,6 +29,7 @@ from apps.timeline.isolation.foreign_keys import (
     OrganisationRow,
     TenantForeignKey,
 )
+from rollback_portal.stored_json import parse_stored
 
 
 class Environment(OrganisationRow):
@@ -68,6 +70,7 @@ class Environment(OrganisationRow):
     )
     requires_verification_in = TenantForeignKey("self", null=True, related_name="+")  # see `releases.promotion`
     requires_rollback_readiness = models.BooleanField(default=False, db_default=False)  # otherwise the gate only warns
+    stored_fix_blocks = models.JSONField(default=list, blank=True, db_default=models.Value([], models.JSONField()))
     tries_target = models.BooleanField(default=False, db_default=False)  # see `services.trial_settings`
     trial_headers_host = models.CharField(max_length=64, blank=True, default="", db_default="")
     live = TenantForeignKey(Deployment, null=True, related_name="+")
@@ -128,6 +131,11 @@ class Environment(OrganisationRow):
     @property
     def host_state(self) -> HostState:
         return HostState.from_stored(self.host_report)
+
+    @property
+    def fix_blocks(self) -> list[FixBlock]:
+        """The rollbacks that await their fix, oldest first."""
+        return [parse_stored(FixBlock, stored) for stored in self.stored_fix_blocks]
 
     @property
     def has_version_check(self) -> bool:

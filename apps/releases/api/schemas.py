@@ -122,7 +122,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
         description="Set while auto-promotion is off at the hosting provider, so new releases do not go live."
     )
     held: EnvironmentPin | None = Field(
-        description="Set after a rollback. The deploy gate then blocks other releases if fixes need approval."
+        description="Set after a rollback. `GET /gate` tells whether it blocks a release."
     )
     rolled_back_elsewhere: RolledBackElsewhere | None = Field(
         description="Set while the live release is one that was rolled back in another environment."

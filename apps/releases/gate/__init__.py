@@ -1,5 +1,6 @@
 """What the deploy gate needs to know about a release."""
 
+from apps.releases.gate.fixes import get_fix_block, get_fix_path
 from apps.releases.gate.identification import Identification, IdentificationState, identify
 from apps.releases.gate.lookup import (
     find_latest_match,

@@ -303,9 +303,7 @@ def _lock_blocking_pin(environment: Environment, version: str) -> Pin:
     if pin:  # check again under the row lock, as it may have just been lifted
         is_blocked = Pin.objects.select_for_update(no_key=True).filter(pk=pin.pk, lifted_at=None).exists()
     if pin is None or not is_blocked:
-        raise ApplicationError(
-            f"{environment} is not blocked by a rollback, so no approval is needed.", code="not_pinned"
-        )
+        raise ApplicationError(f"A new release to {environment} needs no redeployment approval.", code="not_pinned")
     if not requires_redeployment_approval(environment):
         raise ApplicationError(
             f"A new release to {environment} needs no redeployment approval. To deploy a rolled-back release again, "

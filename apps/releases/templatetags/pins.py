@@ -3,7 +3,8 @@
 from django import template
 
 from apps.approvals import rules
-from apps.deployments.models import Environment, Pin
+from apps.deployments.models import Environment, FixBlock, Pin
+from apps.releases.gate.fixes import get_fix_block
 from apps.releases.tracking.live_release import get_held_deployment
 
 register = template.Library()
@@ -18,3 +19,8 @@ def held_version(environment: Environment, pin: Pin) -> str:
 @register.filter
 def requires_redeployment_approval(environment: Environment) -> bool:
     return rules.requires_redeployment_approval(environment)
+
+
+@register.filter
+def fix_block(environment: Environment) -> FixBlock | None:
+    return get_fix_block(environment)

@@ -2,6 +2,7 @@
 
 from apps.releases.tracking.configuration import DeploymentChange, compare_deployments, list_reported_variables
 from apps.releases.tracking.discovery import infer_version
+from apps.releases.tracking.fix_blocks import end_block_of_run, end_fix_blocks
 from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosting_connection
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.releases.tracking.live_history import is_ahead_of

@@ -33,7 +33,8 @@ from apps.deployments.models import (
 )
 from apps.deployments.services import get_deployment_names, lock_environment
 from apps.health.period_boundaries import find_last_sighting
-from apps.releases.tracking import live_history
+from apps.health.run_outcome import RunOutcome
+from apps.releases.tracking import fix_blocks, live_history
 from apps.releases.tracking.conditions import record_live_release
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change
 from apps.releases.tracking.host import get_hosting_connection
@@ -77,6 +78,9 @@ class Run(Protocol):
 
     @property
     def is_unattended_drill(self) -> bool: ...
+
+    @property
+    def outcome(self) -> RunOutcome | None: ...
 
 
 @transaction.atomic
@@ -122,6 +126,11 @@ def record_went_live(
             previous=describe_previous(previous, deployment),
             **get_deployment_names(deployment),
         )
+    # A run records its switch more than once, and must not restore a block that has been lifted in between.
+    if pinned and rollback and not environment.pins.filter(rollback_id=rollback.pk).exists():
+        replaced = previous if rollback.previous in (None, deployment) else rollback.previous
+        if replaced:
+            fix_blocks.start_fix_block(environment, replaced, deployment, rollback)
     _set_pin(environment, deployment if pinned else None, by=by, now=now, rollback=rollback)
     environment.next_poll_at = None  # poll the provider immediately
     environment.save(update_fields=["next_poll_at"])
@@ -277,6 +286,8 @@ def set_live(
     rollback_marks = _list_local_rollback_marks(deployment)
     if rollback_marks and is_redeployment_approved(deployment):
         clear_verdicts(deployment, rollback_marks)
+    if is_newly_live:
+        fix_blocks.end_blocks_after_release(environment, deployment)
     record_live_release(environment, timezone.now())
 
 
@@ -381,7 +392,7 @@ def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
 
 
 def withdraw_rollback_marks(environment: Environment, rollback: Run) -> None:
-    """Clear the marks that an ineffective rollback set, and exempt those releases from its pin.
+    """Clear the marks and the fix block that an ineffective rollback set, and exempt those releases from its pin.
 
     Other evidence against them stands. The caller holds the environment's lock.
     """
@@ -389,6 +400,7 @@ def withdraw_rollback_marks(environment: Environment, rollback: Run) -> None:
     marked_ids = [deployment.pk for deployment in marked]
     environment.pins.filter(rollback_id=rollback.pk, lifted_at=None).update(exempt_deployment_ids=marked_ids)
     withdraw_marks(marked, rollback)
+    fix_blocks.end_block_of_run(environment, rollback)
 
 
 def filter_marked_by_run(environment: Environment, rollback: Run) -> QuerySet[Deployment]:

@@ -15,6 +15,7 @@ from apps.deployments.models import SOURCE_HOST, Deployment, Environment, Pin
 from apps.deployments.services import get_deployment_names
 from apps.providers.runners import LocalRollbackReport, ReportedRelease
 from apps.releases.tracking.discovery import get_or_create_release
+from apps.releases.tracking.fix_blocks import start_fix_block
 from apps.releases.tracking.live_release import get_active_pin, mark_rolled_back
 from apps.releases.verdicts import get_verdict
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -38,6 +39,8 @@ def apply_local_rollback(environment: Environment, report: LocalRollbackReport, 
             Deployment.objects.filter(pk=replaced.pk, confirmed=False).update(confirmed=None)
             label = f"{report.user[:MAX_USER_LABEL_LENGTH]} on the server, as reported"
             mark_rolled_back(replaced, target, by=label)
+        if polled_live_release is None:  # otherwise the poll has started any block
+            start_fix_block(environment, replaced, target, incident_id=incident_id)
     is_superseded = polled_live_release not in (None, target)
     if not is_superseded:
         _pin_target(environment, target, finished_at, incident_id)

@@ -20,10 +20,11 @@ from apps.deployments.models import (
     Environment,
 )
 from apps.deployments.services import get_deployment_names, lock_environment
-from apps.releases.identity.release_identity import has_same_build
+from apps.releases.identity.release_identity import has_same_build, has_same_code
 from apps.releases.tracking import live_history
 from apps.releases.tracking.configuration import compare_deployments
 from apps.releases.tracking.discovery import get_or_create_release
+from apps.releases.tracking.fix_blocks import start_fix_block
 from apps.releases.tracking.live_release import (
     Run,
     describe_previous,
@@ -180,12 +181,23 @@ def _update_rolled_back_marks(
         # That run is a rollback of `previous`, so the new deployment is its result.
         if not _ends_rollback(environment, previous, sighting.deployment, cause):
             mark_rolled_back_by_run(previous, sighting.deployment, building_run)
+            if _is_build_of_target(sighting.deployment, building_run):
+                start_fix_block(environment, previous, sighting.deployment, building_run)
         return
     # A release that the provider still wants to run has not been rolled back, even if it has no traffic right now.
     provider_still_wants_previous = sighting.desired == previous
     was_switched_by_run = cause.is_target
     if not was_switched_by_run and not provider_still_wants_previous:
-        _apply_external_change(environment, previous, sighting)
+        _apply_external_change(environment, previous, sighting, cause.incident)
+
+
+def _is_build_of_target(build: Deployment, run: Run) -> bool:
+    """Return False if the run only applied a restored variable, or built a new commit, which is its revert."""
+    if run.target_id == run.previous_id:
+        return False
+    if not build.commit or live_history.find_original(build):
+        return True
+    return has_same_code(build, Deployment.objects.get(pk=run.target_id))
 
 
 def _ends_rollback(environment: Environment, previous: Deployment, build: Deployment, cause: ReleaseCause) -> bool:
@@ -213,6 +225,7 @@ def record_undone_rollout(environment: Environment, live: Deployment, host: str)
     elif environment.stuck_upgrade and _is_later_release(abandoned, live):
         # A newer release got stuck while rolling out, and was rolled back directly at the provider.
         mark_rolled_back(abandoned, live, by=f"someone in {host}")
+        start_fix_block(environment, abandoned, live)
     return environment
 
 
@@ -249,6 +262,7 @@ def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployme
         host = environment.host_state.host_name  # may be missing after a connection change
         actor_label = f"someone in {host}" if host else "someone"
         mark_rolled_back(previous, deployment, by=actor_label, restored=same_code_deployment)
+        start_fix_block(environment, previous, deployment)
 
 
 def apply_registered_change(environment: Environment, deployment: Deployment) -> None:
@@ -260,6 +274,8 @@ def apply_registered_change(environment: Environment, deployment: Deployment) ->
     assert previous is not None
     if restored := live_history.find_restored_deployment(deployment, previous):
         mark_rolled_back(previous, deployment, by="a redeployment", restored=restored)
+        cause = find_cause(environment, deployment)  # the pipeline may be a run's
+        start_fix_block(environment, previous, deployment, cause.rollback if cause.is_target else None, cause.incident)
     else:
         _clear_marks_up_to(deployment)
 
@@ -290,7 +306,9 @@ def _record_pending_switch(environment: Environment, deployment: Deployment) -> 
     return record_went_live(environment, deployment, by=SYSTEM, pinned=blocks_other_releases, rollback=run)
 
 
-def _apply_external_change(environment: Environment, previous: Deployment, sighting: Sighting) -> None:
+def _apply_external_change(
+    environment: Environment, previous: Deployment, sighting: Sighting, incident_id: UUID | None
+) -> None:
     """Update which deployments are marked as rolled back, after the live release was changed outside the portal.
 
     Going from v3 back to v1 marks v2 and v3 as rolled back. Going forward to v3 again clears both marks.
@@ -310,6 +328,7 @@ def _apply_external_change(environment: Environment, previous: Deployment, sight
         return  # `previous` may never have been live, in which case nothing was rolled back
     actor_label = f"someone in {sighting.source_name}" if sighting.source == SOURCE_HOST else "someone"
     mark_rolled_back(previous, deployment, by=actor_label, restored=restored)
+    start_fix_block(environment, previous, deployment, incident_id=incident_id)
 
 
 def _clear_marks_up_to(deployment: Deployment) -> None:

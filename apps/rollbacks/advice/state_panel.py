@@ -15,6 +15,7 @@ from apps.core.exceptions import PermissionResult
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ConditionKind
 from apps.playbooks.definition import Operation
+from apps.releases.gate import get_fix_block, get_fix_path
 from apps.releases.tracking import compare_deployments, get_live_status
 from apps.rollbacks.advice.facets import (
     CHANGED_BY_PLAYBOOK,
@@ -180,6 +181,9 @@ def _promote(panel: DecisionPanel, action: Action, secondary_url: str) -> Decisi
 def _add_fix(panel: DecisionPanel, diagnosis: Diagnosis, step: NextStep) -> DecisionPanel:
     """State why no rollback is advised, because its button stays."""
     panel = replace(panel, note=step.note)
+    if get_fix_block(diagnosis.environment):
+        name_fix = Action("Name the fix", url=get_fix_path(diagnosis.environment))
+        panel = replace(panel, secondary=(*panel.secondary, name_fix))
     action = Action("Roll forward", url=reverse("rollbacks:roll_forward", args=[diagnosis.environment.pk]))
     if has_newer_release(diagnosis.environment):
         return replace(panel, primary=action)

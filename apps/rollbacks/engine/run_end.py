@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from apps.accounts.permissions import NO_VISIBILITY
 from apps.deployments.models import FreezeSwitch
-from apps.releases.tracking import lift_pin, poll_host_now
+from apps.deployments.services import lock_environment
+from apps.releases.tracking import end_fix_blocks, lift_pin, poll_host_now
 from apps.rollbacks import checklists, events, paused_runs, recovery
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine import served_release
@@ -195,6 +196,9 @@ def apply_follow_up(run: Rollback) -> None:
         deploying_steps = [step for step in plan["steps"] if get_traits(step).may_deploy]
         if not deploying_steps or _has_any_succeeded(run, deploying_steps):
             lift_pin(run.environment, by=SYSTEM, rollback=run)
+        if _has_any_succeeded(run, deploying_steps):
+            environment = lock_environment(run.environment)
+            end_fix_blocks(environment, environment.fix_blocks, by=SYSTEM, reason=f"{run.reference} deployed a fix.")
     checklists.open_checklists(run, "after")
     checklists.open_documentation_checklist(run)
 

@@ -8,6 +8,7 @@ from apps.rollbacks.outcomes.commits.code_changes import (
     get_code_changes,
 )
 from apps.rollbacks.outcomes.commits.queue import request_comparison
+from apps.rollbacks.outcomes.commits.reverts import reverts_rolled_back_code
 from apps.rollbacks.outcomes.data_loss import (
     LossStatus,
     alias_lost_data,
@@ -23,7 +24,7 @@ from apps.rollbacks.outcomes.effectiveness import (
     find_effectiveness_event,
 )
 from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects, prefetch_effects
-from apps.rollbacks.outcomes.release_cause import BUILD_WINDOW, may_have_built
+from apps.rollbacks.outcomes.release_cause import BUILD_WINDOW, is_awaiting_pipeline, may_have_built
 from apps.rollbacks.outcomes.results import (
     RunResult,
     get_run_result,

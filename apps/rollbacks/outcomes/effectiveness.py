@@ -23,6 +23,7 @@ from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import MAX_WINDOW
 from apps.releases.targets import filter_only_skipped
 from apps.releases.tracking import (
+    end_block_of_run,
     filter_marked_by_run,
     mark_rolled_back_by_run,
     withdraw_marks,
@@ -119,6 +120,7 @@ def _assess(run: Rollback) -> bool:
         _record_verdict(run, outcome)
     if outcome.is_worse:  # on every pass, because a switch that finishes late sets its marks after the verdict
         _unblock_skipped_releases(run)
+        end_block_of_run(run.environment, run)
     if outcome.assessed_after_seconds is None and not outcome.is_unknown:
         assert run.approved_at is not None
         outcome = replace(outcome, assessed_after_seconds=(now - adjust_time(run.approved_at)).total_seconds())

@@ -17,8 +17,16 @@ from apps.releases.identity import ReleaseIdentity, has_same_build
 from apps.releases.tracking import ReleaseCause
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.outcomes.commits.builds import is_built_by
+from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.states import OPEN_ATTEMPT_STATES, POSSIBLY_APPLIED_STATES, PROGRESSING_STATES, StepKind, StepState
+from apps.rollbacks.states import (
+    OPEN_ATTEMPT_STATES,
+    POSSIBLY_APPLIED_STATES,
+    PROGRESSING_STATES,
+    STEP_IN_PROGRESS_STATES,
+    StepKind,
+    StepState,
+)
 
 SETTLE_WINDOW = timedelta(minutes=1)  # host changes this soon after a run are attributed to it
 BUILD_WINDOW = timedelta(minutes=30)  # maximum time for a run's merge, build or rollout to go live
@@ -149,6 +157,13 @@ def _list_switch_positions(run: Rollback) -> list[int]:
 def may_have_built(run: Rollback) -> bool:
     """Return True if the run merged, built or started something that may become a release."""
     return _may_have_sent(run, "apply", _list_build_positions(run))
+
+
+def is_awaiting_pipeline(run: Rollback) -> bool:
+    """Return True while a step merges, builds or switches by hand, so that a pipeline may be deploying for the run."""
+    switches = list_switch_steps(load_plan(run), assume_switch=True)
+    positions = _list_build_positions(run) + [step["position"] for step in switches if step["kind"] == StepKind.MANUAL]
+    return run.steps.filter(position__in=positions, state__in=STEP_IN_PROGRESS_STATES).exists()
 
 
 def _list_build_positions(run: Rollback) -> list[int]:

@@ -207,7 +207,8 @@ def _get_active_pins(request: Request) -> QuerySet[Pin]:
     pins = filter_by_visibility(pins, permissions.get_release_visibility(request.person))
     unenforced_pins = pins.exclude(is_enforced_by_provider=True).select_related("environment")
     gated_ids = find_requiring_redeployment_approval([pin.environment for pin in unenforced_pins])
-    pins = pins.filter(Q(is_enforced_by_provider=True) | Q(environment__in=gated_ids))
+    awaits_fix = ~Q(environment__stored_fix_blocks=[])
+    pins = pins.filter(Q(is_enforced_by_provider=True) | Q(environment__in=gated_ids) | awaits_fix)
     return pins.select_related("environment__service", "deployment")
 
 

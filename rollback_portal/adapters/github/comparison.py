@@ -84,11 +84,14 @@ def _build_range(access: ConnectionConfig, comparison: dict[str, Any]) -> Commit
 
 
 def _parse_commit(payload: object) -> Commit:
+    message = str(dig(payload, "commit", "message") or "")
     return Commit(
         sha=require_text(payload, "sha", expected="a commit"),
-        title=str(dig(payload, "commit", "message") or "").partition("\n")[0],
+        title=message.partition("\n")[0],
         author=str(dig(payload, "commit", "author", "name") or dig(payload, "author", "login") or ""),
         url=str(dig(payload, "html_url") or ""),
+        message=message,
+        parents=tuple(str(dig(parent, "sha")) for parent in dig(payload, "parents") or ()),
     )
 
 

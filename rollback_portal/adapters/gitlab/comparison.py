@@ -73,6 +73,8 @@ def _parse_commit(payload: object) -> Commit:
         title=str(dig(payload, "title") or ""),
         author=str(dig(payload, "author_name") or ""),
         url=str(dig(payload, "web_url") or ""),
+        message=str(dig(payload, "message") or ""),
+        parents=tuple(map(str, dig(payload, "parent_ids") or ())),
     )
 
 

@@ -16,12 +16,17 @@ class UnknownCommitError(ProviderError):
 
 @dataclass(frozen=True)
 class Commit:
-    """A commit. `title` is the first line of its message, and `url` its web page."""
+    """A commit. `title` is the first line of its message, and `url` its web page.
+
+    The deploy gate needs the whole `message` and the hashes of its `parents` to recognise a revert.
+    """
 
     sha: str
     title: str
     author: str
     url: str = ""
+    message: str = ""
+    parents: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -195,10 +195,11 @@ def test_self_approval_does_not_override_the_operators_freeze(scenario, fix):
 
 def test_outcome_asks_for_no_approval_where_fixes_need_none(scenario, fix, open_gate):
     run = scenario.environment.rollbacks.get()
-    (host_line,) = describe_deploy_block(run)
+    fix_line, host_line = describe_deploy_block(run)
+    assert fix_line.endswith("/production/fix/")
     assert "until someone rolls forward" in host_line
     scenario.environment.pins.update(is_enforced_by_provider=False)
-    assert "refuses those that were rolled back" in sign_in(scenario.rae).get(run.get_absolute_url()).text
+    assert "/production/fix/" in sign_in(scenario.rae).get(run.get_absolute_url()).text
 
 
 def build_step(action, **parameters):

@@ -133,6 +133,9 @@ class Outage:
             assert reasons, "The gate allows a fix that no one has approved."
             self._complete(PASS_GATE, partial(self.responders.approve_fix, project, version))
             reasons = installation.list_gate_reasons(project, version)
+        elif reasons:
+            self.responders.name_fix(project, self.team.list_requesters(DEPLOY_FIX)[0])
+            reasons = installation.list_gate_reasons(project, version)
         assert not reasons, f"The gate blocks the fix: {reasons}"
         assert installation.list_gate_reasons(project, bad_version), "The gate allows the rolled-back release."
         if self.random.random() < 0.6:

@@ -51,6 +51,10 @@ class Responders:
             _get_form(_follow(page, "approvals:detail", approval_request.pk), "approvals:withdraw_request").submit()
             raise
 
+    def name_fix(self, project: Project, responder: Member) -> None:
+        page = _follow(self.installation.open_service(responder, project), "readiness:fix")
+        _get_form(page, "readiness:fix").submit()
+
     def start_rollback(self, project: Project, action: Action, requester: Member) -> Rollback:
         page = self._cancel_unfinished_run(project, requester)
         proposal = page.follow("rollbacks:new") or _follow(page, "rollbacks:for_environment")

@@ -107,4 +107,5 @@ def _serialize_range(commit_range: CommitRange) -> dict[str, object]:
 
 def _serialize_entry(entry: Commit | PullRequest) -> dict[str, str]:
     """Serialize a commit or pull request. Anyone who can contribute to the repository controls its text."""
-    return {**{name: sanitise_text(value) for name, value in vars(entry).items()}, "url": sanitise_url(entry.url)}
+    names = ("sha" if isinstance(entry, Commit) else "reference", "title", "author")
+    return {**{name: sanitise_text(getattr(entry, name)) for name in names}, "url": sanitise_url(entry.url)}
