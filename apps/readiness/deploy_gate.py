@@ -104,12 +104,9 @@ def evaluate_gate(
     verdict_reasons = list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
     reasons += verdict_reasons
     fix_block = None if verdict_reasons or is_planned else get_fix_block(environment)
-    if fix_block and (
-        reason := _check_fix_named(environment, fix_block, resolution, internal_visibility or visibility)
-    ):
-        reasons.append(reason)
-    else:
-        fix_block = None
+    fix_reason = fix_block and _check_fix_named(environment, fix_block, resolution, internal_visibility or visibility)
+    if fix_reason:
+        reasons.append(fix_reason)
     # The environment may require a release to be verified in another environment first.
     promotion_check = check_requirement(environment, resolution, visibility)
     if promotion_check and promotion_check.reason:
@@ -126,8 +123,9 @@ def evaluate_gate(
     rollback_readiness = assess_release(environment, resolution, internal_visibility or visibility)
     reasons += rollback_readiness.reasons
     warnings += rollback_readiness.warnings
+    awaited = fix_block if fix_reason else None
     return GateResult(
-        not reasons, tuple(reasons), tuple(warnings), identification, promotion_check, rollback_readiness, fix_block
+        not reasons, tuple(reasons), tuple(warnings), identification, promotion_check, rollback_readiness, awaited
     )
 
 
@@ -159,8 +157,8 @@ def _check_fix_named(environment: Environment, block: FixBlock, resolution: Reso
         f"{block.version} was rolled back in {environment} {cause}, and no one has named the fix.",
         f"{name} may have the same fault.",
         note,
-        f"If it has the fix, pass --fixes {block.reference}, or lift the block at",
-        f"{settings.BASE_URL}{get_fix_path(environment)}",
+        "To deploy it anyway," if is_replaced_release else f"If it has the fix, pass --fixes {block.reference}, or",
+        f"lift the block at {settings.BASE_URL}{get_fix_path(environment)}",
     ]
     return " ".join(filter(None, sentences))
 

@@ -195,6 +195,9 @@ def test_plan_that_ships_the_fix_needs_no_further_approver_and_lifts_the_block(s
     assert scenario.run(forward).state == "succeeded"
     assert check(run.environment).passes
 
+    record_went_live(run.environment, scenario.good, by=SYSTEM, pinned=True, rollback=forward)  # it is switched back
+    assert [get_awaited(run.environment, version) for version in ("v3", "v9")] == [forward.reference] * 2
+
 
 def test_hotfix_that_the_portal_does_not_see_going_live_lifts_the_block(scenario, run):
     scenario.incident.refresh_from_db()

@@ -22,8 +22,8 @@ __all__ = ["run_cli", "scenario"]
 FIX = ("v2.31.1", "--commit", "f" * 40)
 
 
-@pytest.mark.parametrize("way", ["click", "flag"])
-def test_team_of_one_ships_the_fix_with_one_action_after_the_rollback(scenario, run_cli, monkeypatch, capsys, way):
+@pytest.mark.parametrize("action", ["click", "flag"])
+def test_team_of_one_ships_the_fix_with_one_action_after_the_rollback(scenario, run_cli, monkeypatch, capsys, action):
     solo = make_team_of_one(scenario)
     Organisation.objects.update(requires_redeployment_approval=False)  # as after set-up
     solo.publish(ONLY_HOSTING)
@@ -39,7 +39,7 @@ def test_team_of_one_ships_the_fix_with_one_action_after_the_rollback(scenario, 
     assert code == 1
 
     # The refusal says all that the user needs.
-    if way == "click":
+    if action == "click":
         path = re.search(rf"{re.escape(settings.BASE_URL)}(\S+)$", refusal)[1]
         browser = sign_in(solo.rae)
         rollback = re.search(r'name="rollback" value="(.+?)"', browser.get(path).text)[1]

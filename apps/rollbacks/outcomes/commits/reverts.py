@@ -57,29 +57,28 @@ def is_reverted(release_sha: str, commits: Sequence[Commit]) -> bool:
     """
     by_sha = {commit.sha: commit for commit in commits}
     released = _list_ancestors(_find_by_sha(release_sha, commits), by_sha)
+    merges = {  # by pull request, such as #47
+        "".join(groups): commit.sha for commit in commits for groups in MERGED_REQUEST_RE.findall(commit.message)
+    }
     undone: set[str] = set()
     for commit in commits:
         if commit.sha in undone or commit.sha in released:  # a reverted revert undoes nothing
             continue
-        for sha in _list_revert_targets(commit, commits):
+        for sha in _list_revert_targets(commit, commits, merges):
             # Reverting a merge undoes the commits that it brought in.
             undone |= _list_ancestors([sha], by_sha) - _list_ancestors(by_sha[sha].parents[:1], by_sha)
     changes = {sha for sha in released if len(by_sha[sha].parents) == 1}
     return bool(changes) and changes <= undone
 
 
-def _list_revert_targets(commit: Commit, commits: Sequence[Commit]) -> list[str]:
-    targets = []
+def _list_revert_targets(commit: Commit, commits: Sequence[Commit], merges: Mapping[str, str]) -> set[str]:
+    targets: set[str] = set()
     for match in REVERT_RE.finditer(commit.message):
         if match["sha"]:
-            targets += _find_by_sha(match["sha"], commits)
-        else:
-            targets += [other.sha for other in commits if _merges_request(other, match["request"])]
+            targets.update(_find_by_sha(match["sha"], commits))
+        elif match["request"] in merges:
+            targets.add(merges[match["request"]])
     return targets
-
-
-def _merges_request(commit: Commit, reference: str) -> bool:
-    return any(reference in match.groups() for match in MERGED_REQUEST_RE.finditer(commit.message))
 
 
 def _find_by_sha(sha: str, commits: Sequence[Commit]) -> list[str]:
