@@ -29,6 +29,9 @@ ENVIRONMENT_CREATED = register_event_kind(
     "environment.created", "{actor} added the {environment} environment to {service}."
 )
 ENVIRONMENT_CHANGED = register_event_kind("environment.changed", "{actor} updated {service} {environment}: {changes}.")
+LEARNED_PAGE_REMOVED = register_event_kind(
+    "environment.learned_page_removed", "{actor} removed {path} from the learned pages of {service} {environment}."
+)
 OUTAGE_NOTIFICATIONS_CHANGED = register_event_kind(
     "environment.outage_notifications_changed",
     "{actor} turned outage notifications {state} for {service} {environment}.",

@@ -15,12 +15,13 @@ from apps.deployments.services import find_probe_route, load_headers
 from apps.health.assets import ASSETS_SOURCE, compare_with_baseline, get_latest_check
 from apps.health.cpu_load import measure_shared_load
 from apps.health.definition import list_paths
+from apps.health.learned_pages import PAGES_SOURCE, PageState, list_learned_pages
 from apps.health.metrics import METRIC_ROLES, load_metric_sources, sample_metrics
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import judge_path
 from apps.health.periods import is_rolling_out
-from apps.health.probes import PathResult, check_assets, probe_paths, read_pages, total_by_path
+from apps.health.probes import PageChecker, PathResult, check_assets, probe_paths, read_pages, total_by_path
 from apps.health.probes.reachability import has_local_packet_loss, has_working_network
 from apps.health.samples import filter_measured, group_by_series, to_samples
 from apps.health.statistics import MIN_FAILURES, compute_known_median, get_latency_limit
@@ -120,6 +121,8 @@ def _iter_confirmations(
             yield confirm_metric(environment, symptom)
         elif symptom.source == ASSETS_SOURCE:
             yield _confirm_assets(environment, since)
+        elif symptom.source == PAGES_SOURCE:
+            yield _confirm_page(environment, symptom.path)
         elif symptom.source != PUBLIC_URL_SOURCE:  # the host itself reported the crashes
             yield Confirmation.CONFIRMED
         elif symptom.kind is SymptomKind.LATENCY:
@@ -144,6 +147,20 @@ def _confirm_latency(environment: Environment, symptom: Symptom) -> Confirmation
     if may_be_load or has_local_packet_loss(environment, route):
         return Confirmation.UNKNOWN
     return Confirmation.CONFIRMED
+
+
+def _confirm_page(environment: Environment, path: str) -> Confirmation:
+    """Request a learned page again. One that has been removed from the list is neither confirmed nor recovered."""
+    if path in environment.monitoring.paths:  # it has been adopted since
+        return confirm_errors(environment, [path], environment.error_threshold_percent, database_now())
+    page = next((page for page in list_learned_pages(environment) if page.path == path), None)
+    if page is None or is_rolling_out(environment):
+        return Confirmation.UNKNOWN
+    checker = PageChecker(environment, find_probe_route(environment))
+    states = {checker.request(page).state for _ in range(MIN_FAILURES)}
+    if PageState.ERROR in states:
+        return Confirmation.CONFIRMED
+    return Confirmation.UNKNOWN if PageState.UNKNOWN in states else Confirmation.NOT_REPRODUCED
 
 
 def _confirm_assets(environment: Environment, since: datetime) -> Confirmation:

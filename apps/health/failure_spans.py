@@ -41,7 +41,7 @@ def select_worsened(outcome: RunOutcome, conditions: list[Condition]) -> list[Co
 
     A path that failed before can stay open for its earlier fault, so it counts only if no other path broke.
     """
-    worse = [row for row in outcome.worse_paths if not row.after.has_broken_asset]
+    worse = [row for row in outcome.worse_paths if not (row.after.has_broken_asset or row.after.is_learned)]
     paths = {row.path for row in worse if not row.before.is_failing} or {row.path for row in worse}
     checks = [row for row in conditions if row.kind == ConditionKind.CHECKS and row.subject in paths]
     # The replaced release's verdict ends when the target goes live, which says nothing about the paths.

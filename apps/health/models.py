@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Any, NotRequired, TypedDict
 
+from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
 
@@ -212,6 +213,7 @@ class VerificationSample(OrganisationRow):
     fingerprint = models.JSONField(null=True)  # the `Fingerprint` of the last page that was served
     is_signed_in = models.BooleanField(default=False, db_default=False)  # the path itself accepted credentials
     assets = models.JSONField(null=True)  # an `AssetCheck` of all paths, on one of the samples that were taken with it
+    pages = models.JSONField(null=True)  # likewise, a `PageCheck` of the learned pages
     is_baseline = models.BooleanField(default=False)
     measured_at = models.DateTimeField()
     span_seconds = models.PositiveIntegerField(default=0)
@@ -288,6 +290,23 @@ class UnrecognisedPage(StoredPage):
     @property
     def summary(self) -> str:
         return f"The page at {self.path} has changed. {self.description}"
+
+
+class LearnedSite(OrganisationRow):
+    """The pages that verification has learned at `public_url`. Read them through `health.learned_pages`.
+
+    `removed_paths` are never learned again, even at another URL. `next_at` is set until the first search has succeeded.
+    """
+
+    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
+    public_url = models.URLField(max_length=500)
+    pages = models.JSONField(default=list)  # of `LearnedPage`
+    removed_paths = ArrayField(models.CharField(max_length=MAX_PATH_LENGTH), default=list)
+    next_at = models.DateTimeField(null=True)
+    retry_count = models.PositiveSmallIntegerField(default=0)
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["environment"], name="one_learned_site_per_environment")]
 
 
 class SmokeTestState(models.TextChoices):

@@ -42,6 +42,7 @@ class PathReading:
     status: int | None = None
     errors: ErrorCounts | None = None
     has_broken_asset: bool = False  # the page itself responded
+    is_learned: bool = False  # synthetic checks do not request it
 
     @property
     def error_percent(self) -> float | None:
@@ -300,4 +301,4 @@ def _match_stored(prefix: str, **values: object) -> Q:
 
 def _parse_reading(stored: Mapping[str, Any]) -> PathReading:
     errors = parse_stored(ErrorCounts, stored["errors"]) if stored.get("errors") else None
-    return PathReading(PathState(stored["state"]), stored["status"], errors, stored.get("has_broken_asset", False))
+    return parse_stored(PathReading, stored, state=PathState(stored["state"]), errors=errors)

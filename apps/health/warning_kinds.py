@@ -38,6 +38,7 @@ class WarningKind(Enum):
     # The reason may be on the portal's side, and so hold for every release.
     UNREACHABLE = WarningTraits("Cannot be reached", allows_recovery=True)
     BROKEN_ASSETS = WarningTraits("Assets do not load", is_beyond_error_rate=True)
+    LEARNED_PAGE_FAILED = WarningTraits("A page returned a server error", is_beyond_error_rate=True)
     PAGE_CHANGED = WarningTraits("A page has changed", is_beyond_error_rate=True)
     TEXT_NOT_FOUND = WarningTraits("Required text is missing")
     # A page can be unclear in every release.

@@ -13,6 +13,7 @@ from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Release
 from apps.deployments.services import lock_environment
 from apps.health.assets import accept_broken_assets
+from apps.health.learned_pages import accept_failing_pages
 from apps.releases.tracking.conditions import record_live_release
 from apps.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import DetailValue, record_event
@@ -40,6 +41,7 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
 
     clear_verdicts(deployment, verdicts)
     accept_broken_assets(deployment)
+    accept_failing_pages(deployment)
     deployment.good = True
     deployment.rolled_back_by = ""
     deployment.save(update_fields=["good", "rolled_back_by"])

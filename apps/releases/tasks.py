@@ -3,4 +3,4 @@
 from apps.releases.identity import linking
 from apps.releases.targets import image_checks, probe
 from apps.releases.tracking import host_polling
-from apps.releases.verification import contradictions, polling, retries
+from apps.releases.verification import contradictions, page_learning, polling, retries

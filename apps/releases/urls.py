@@ -3,7 +3,7 @@
 from django.urls import path
 
 from apps.releases.importing.deployment_import import DEPLOYMENT_IMPORT
-from apps.releases.views import redeployments, service_stream, services
+from apps.releases.views import learned_pages, redeployments, service_stream, services
 from apps.web.bulk_import import import_page
 
 app_name = "releases"
@@ -31,5 +31,8 @@ urlpatterns = [
         name="accept_page_changes",
     ),
     path("services/<slug:slug>/<slug:name>/redeployments/", redeployments.redeployment_list, name="redeployments"),
+    path("services/<slug:slug>/<slug:name>/learned-pages/", learned_pages.learned_page_list, name="learned_pages"),
+    path("services/<slug:slug>/<slug:name>/learned-pages/removals/", learned_pages.remove_page, name="remove_page"),
+    path("services/<slug:slug>/<slug:name>/learned-pages/adoption/", learned_pages.adopt_pages, name="adopt_pages"),
     path("services/<slug:slug>/<slug:name>/sync/", services.sync_targets, name="sync_targets"),
 ]

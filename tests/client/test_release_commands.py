@@ -134,7 +134,8 @@ def test_verify_exit_code_names_the_state(environment, admin, run_cli, state, ex
     set_state("v1.0.0", state)
     code, stdout, _ = run_cli(admin, "verify", "1.0.0", "--json", scopes=("read",))
     assert code == exit_code
-    assert json.loads(stdout)["verification"] == {"state": state, "reason": "0 of 60 failed.", "coverage": ""}
+    expected = {"state": state, "reason": "0 of 60 failed.", "coverage": "", "is_single_page": False}
+    assert json.loads(stdout)["verification"] == expected
 
 
 def test_verify_prints_the_coverage_and_can_start_another_attempt(environment, admin, run_cli):

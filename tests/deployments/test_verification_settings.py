@@ -45,4 +45,5 @@ def test_live_deployment_is_pending_in_the_api(production, ada):
 
     (deployment,) = make_api_client(ada).get("/api/v1/deployments").json()["items"]
 
-    assert deployment["verification"] == {"state": "pending", "reason": QUEUED_REASON, "coverage": ""}
+    expected = {"state": "pending", "reason": QUEUED_REASON, "coverage": "", "is_single_page": False}
+    assert deployment["verification"] == expected

@@ -21,7 +21,7 @@ from apps.web import rest_api
 
 PATHS_DESCRIPTION = (
     f"At most {MAX_PATHS} paths under the public URL, of {MAX_PATH_LENGTH} characters each. If empty, the version "
-    "endpoint is requested, or else the home page."
+    "endpoint is requested, or else the home page, and verification learns a few more pages."
 )
 TEXT_DESCRIPTION = "The text that a response must contain, by path."
 WARM_UP_DESCRIPTION = "How long a new release may take to start before it is judged."

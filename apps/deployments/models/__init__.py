@@ -60,6 +60,7 @@ from apps.deployments.models.verification import (
     MAX_VERIFICATION_MINUTES,
     PUBLIC_URL_SOURCE,
     QUEUED_REASON,
+    SINGLE_PAGE_LABEL,
     Verification,
     VerificationState,
     add_coverage,

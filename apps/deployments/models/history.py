@@ -24,6 +24,7 @@ class LivePeriod(OrganisationRow):
     last_seen_at = models.DateTimeField(null=True)
     verification_minutes = models.PositiveSmallIntegerField(null=True)  # set if the environment's has changed since
     assets = models.JSONField(null=True)  # the latest `AssetCheck`; read it through `health.assets`
+    pages = models.JSONField(null=True)  # the latest `PageCheck`; read it through `health.learned_pages`
 
     class Meta:
         constraints = [

@@ -61,6 +61,7 @@ class HostState:
     is_promoted_manually: bool | None  # as reported while nothing was rolled back
     unfit_references: tuple[str, ...]  # deployments that never served, or never did so healthily
     immutable_ids: tuple[str, ...]  # of the listed deployments
+    health_path: str  # the endpoint that the host itself checks
     reports_processes: bool
     unstable_processes: Mapping[str, HostProcess]
     recent_restarts: Mapping[str, datetime]  # processes that came back up too recently to count as stable
@@ -91,6 +92,7 @@ class HostState:
             is_promoted_manually=stored.get("by_hand"),
             unfit_references=tuple(stored.get(UNFIT_KEY, ())),
             immutable_ids=tuple(stored.get("identities", ())),
+            health_path=stored.get("health_path", ""),
             reports_processes="processes" in stored,
             unstable_processes={
                 name: HostProcess(process["restarts"], process["is_crashing"])

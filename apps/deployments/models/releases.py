@@ -85,6 +85,7 @@ class Deployment(DeploymentConfigurationFields, DeploymentImageFields, Deploymen
     verification_state = models.CharField(max_length=12, blank=True, default="", db_default="")  # "": never observed
     verification_reason = models.TextField(blank=True, default="", db_default="")
     verification_coverage = models.CharField(max_length=100, blank=True, default="", db_default="")  # of the last pass
+    is_single_page_pass = models.BooleanField(default=False, db_default=False)  # the last pass checked nothing else
     verification_attempt = models.PositiveIntegerField(default=0, db_default=0)  # a change restarts the observation
     # The state above is that of the latest attempt. These outlast an attempt that is pending or finds nothing.
     passed_verification = models.BooleanField(default=False, db_default=False)  # and nothing was found against it since
@@ -154,8 +155,11 @@ class Deployment(DeploymentConfigurationFields, DeploymentImageFields, Deploymen
         """The result of automatically verifying this deployment. A person's own verdict is in the `good` field."""
         if self.verification_state:
             state = VerificationState(self.verification_state)
-            coverage = self.verification_coverage if state == VerificationState.VERIFIED else ""
-            return Verification(state, self.verification_reason, coverage)
+            if state == VerificationState.VERIFIED:
+                return Verification(
+                    state, self.verification_reason, self.verification_coverage, self.is_single_page_pass
+                )
+            return Verification(state, self.verification_reason)
         has_been_live = self.served_at is not None
         if not has_been_live:
             return Verification(VerificationState.PENDING, "Not observed live yet.")

@@ -10,6 +10,7 @@ from django.db.models import Q
 DEFAULT_VERIFICATION_MINUTES = 30
 MAX_VERIFICATION_MINUTES = 24 * 60
 PUBLIC_URL_SOURCE = "url"  # other sources of samples are named after their connection role
+SINGLE_PAGE_LABEL = "Verified (one page only)"
 QUEUED_REASON = "Waiting for the observation to start."
 
 
@@ -36,11 +37,13 @@ class Verification:
     """A deployment's verification state, and a sentence with the figures behind it.
 
     `coverage` says what a pass rests on, such as "2 pages". It is empty for other states, and if it is unknown.
+    A pass `is_single_page` if no other page, live traffic or smoke test supports it.
     """
 
     state: VerificationState
     reason: str
     coverage: str = ""
+    is_single_page: bool = False
 
 
 def add_coverage(label: str, coverage: str) -> str:

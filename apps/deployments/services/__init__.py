@@ -30,5 +30,5 @@ from apps.deployments.services.monitoring_settings import (
     load_headers,
 )
 from apps.deployments.services.runner_assignments import find_probe_route, find_unmonitored_url, list_assigned_runners
-from apps.deployments.services.secret_headers import NO_HEADERS, SecretHeaders, SelectedHeaders
+from apps.deployments.services.secret_headers import NO_HEADERS, SecretHeaders, SelectedHeaders, get_origin
 from apps.deployments.services.trial_settings import TrialChange, load_trial_headers

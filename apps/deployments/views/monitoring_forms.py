@@ -51,7 +51,8 @@ class MonitoringForm(forms.Form):
             {"rows": 3, "class": "mono", "placeholder": "/api/orders", "autocapitalize": "none", "spellcheck": "false"}
         ),
         help_text=f"Up to {MAX_PATHS}, one per line. Choose pages that run your code and use the database. If empty, "
-        "only the version endpoint or the home page is checked. To require text, write: /cart contains “Your cart”.",
+        "the version endpoint or the home page is checked, and around releases a few linked pages. To require text, "
+        "write: /cart contains “Your cart”.",
     )
     monitoring_warm_up_seconds = forms.IntegerField(
         label="Start-up time (seconds)",

@@ -54,6 +54,7 @@ from apps.detection.pre_approvals.status import (
     load_status,
 )
 from apps.health.definition import list_paths
+from apps.health.learned_pages import SINGLE_PAGE_WARNING, list_single_page_ids
 from apps.playbooks.library import get_definition
 from apps.playbooks.views import describe_trigger
 from apps.rollbacks.models import Rollback
@@ -379,6 +380,7 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     return [
         Fact("Triggers", "; ".join(triggers)),
         Fact("Monitoring", _describe_monitoring(pre_approval, live_hash)),
+        *([Fact("Coverage", SINGLE_PAGE_WARNING)] if list_single_page_ids([approval_request.environment]) else []),
         *after_switch.list_command_facts(pre_approval, live_hash),
         Fact("Playbook version", f"Revision {pre_approval.revision.number} only (currently published)"),
         Fact("Frequency", f"Once per release, and at most once every {pre_approval.every_minutes} minutes"),

@@ -15,6 +15,7 @@ from apps.detection.response import reporting
 from apps.detection.response.actions import Decision, Need
 from apps.detection.response.reporting import FLAPPING_QUIET_PERIOD, Ending, Progress
 from apps.detection.response.state import EnvironmentState, Impact, Problem
+from apps.health.learned_pages import SINGLE_PAGE_WARNING
 from apps.health.models import Failure
 from apps.rollbacks.diagnosis import ProblemKind
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
@@ -165,6 +166,8 @@ def _end(failure: Failure, environment: Environment, state: EnvironmentState, en
     failure.ending = ending
     failure.save(update_fields=["ended_at", "ending"])
     caveat = environment.jobs_caveat if ending in MEASURED_ENDINGS else ""
+    if ending is Ending.VERIFIED and environment.live and environment.live.is_single_page_pass:
+        caveat = f"{SINGLE_PAGE_WARNING} {caveat}"
     details = FailureEnd(
         failure_id=str(failure.pk),
         ending=ending,

@@ -17,6 +17,7 @@ from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_queryset
+from apps.deployments.models import Environment
 from apps.detection import pre_approvals
 from apps.detection.alarms import user_reports, verdicts
 from apps.detection.alerts import alert_rules
@@ -34,6 +35,7 @@ from apps.detection.views.forms import (
     VerdictForm,
     WatchForm,
 )
+from apps.health.learned_pages import SINGLE_PAGE_WARNING, list_single_page_ids
 from apps.incidents.views import get_internal_incident
 from apps.rollbacks.models import Rollback
 from apps.web.edits import render_conflict, with_edit_lock
@@ -61,6 +63,8 @@ def signal_list(request: Request) -> HttpResponse:
         "watches": watch_page.with_rows(summaries),
         "armed_watches": [summary.watch for summary in summaries if summary.starts_automatically],
         "pre_approval_form": PreApprovalForm(auto_id=False),
+        "single_page_ids": list_single_page_ids([summary.watch.environment for summary in summaries]),
+        "single_page_warning": SINGLE_PAGE_WARNING,
         "modes": MODE_LABELS,
         "self_approvable_ids": pre_approvals.list_self_approvable_ids(watch_page, request.person),
         "may_report": may_in_any_scope(request.person, DECLARE),
@@ -85,6 +89,8 @@ def create_watch(request: Request) -> HttpResponse:
     if form.is_valid() and (watch := form.create(request.person)):
         messages.success(request, _describe_new_pre_approval(watch) if form.cleaned_data["days"] else "Monitor added.")
         return redirect("detection:automatic_rollbacks")
+    if choice and list_single_page_ids(Environment.objects.filter(pk=choice.value)):
+        form.fields["days"].help_text = SINGLE_PAGE_WARNING
     return _render_form(request, "detection/new_watch.html", form)
 
 

@@ -29,6 +29,7 @@ class VerificationFigures(Figures):
     error_percents: Mapping[str, float] = field(default_factory=dict)
     slow: Sequence[str] = ()
     has_broken_assets: bool = False
+    failing_pages: Sequence[str] = ()  # learned ones
 
 
 @dataclass(frozen=True)
@@ -102,6 +103,7 @@ def _describe_verification(condition: Condition) -> str:
         return f"{figures.version} went live again after it had failed verification."
     rates = [f"{format_percent(percent)} errors on {name}" for name, percent in figures.error_percents.items()]
     findings = [*rates, *(f"high latency on {name}" for name in figures.slow)]
+    findings += [f"a server error on {name}" for name in figures.failing_pages]
     if figures.has_broken_assets:
         findings.append("assets that did not load")
     details = f", with {join_names(findings, limit=MAX_NAMED_SERIES)}" if findings else ""

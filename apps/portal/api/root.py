@@ -61,6 +61,7 @@ from apps.readiness.api import router as readiness
 from apps.readiness.gate_api import router as deploy_gate
 from apps.readiness.separation_api import router as separation
 from apps.releases.api.deployments import router as deployments
+from apps.releases.api.learned_pages import router as learned_pages
 from apps.rollbacks.api.advice import router as advice
 from apps.rollbacks.api.dry_run import router as dry_runs
 from apps.rollbacks.api.groups import router as rollback_groups
@@ -160,6 +161,7 @@ for router in (
     webhooks,
     webhook_endpoints,
     deployments,
+    learned_pages,
     approvals,
     reminders,
     pages,

@@ -55,6 +55,7 @@ SCHEDULES = {
     "detection.Alert": Schedule(timers=("page_due_at", "resumes_at")),
     "detection.PageRequest": Schedule(timers=("due_at",)),
     "detection.Watch": Schedule(polls=("next_check_at",), pending=Q(ended_at=None)),
+    "health.LearnedSite": Schedule(timers=("next_at",)),
     "health.ReleaseObservation": Schedule(timers=("next_check_at", "next_metrics_at", "retry_at", "review_at")),
     "notifications.Notification": Schedule(timers=("next_attempt_at", "silence_after")),
     "paging.Page": Schedule(timers=("escalates_at",), pending=Q(acknowledged_at=None, resolved_at=None)),

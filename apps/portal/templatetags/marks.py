@@ -7,7 +7,7 @@ from django.templatetags.static import static
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from apps.deployments.models import Deployment, Environment, VerificationState
+from apps.deployments.models import SINGLE_PAGE_LABEL, Deployment, Environment, VerificationState
 from apps.portal.templatetags.formatting import initials, visible
 from apps.status_pages.status_labels import PARTS
 
@@ -359,7 +359,8 @@ def verification_mark(deployment: Deployment, is_faulty: object = False, as_badg
         state = "possibly_faulty"
     elif state == VerificationState.VERIFIED and (is_faulty or deployment.rolled_back_by or deployment.good is False):
         state = VerificationState.INCONCLUSIVE
-    return badge(state, "verification") if as_badge else mark(state, "verification")
+    label = SINGLE_PAGE_LABEL if state == VerificationState.VERIFIED and deployment.is_single_page_pass else ""
+    return badge(state, "verification", label) if as_badge else mark(state, "verification", label)
 
 
 def severity(name: object, large: bool = False, resolved: object = False) -> SafeString:

@@ -260,6 +260,7 @@ class DeploymentVerification(rest_api.ResponseSchema):
     coverage: str = Field(
         description="What a pass rests on, such as `1 page and 4 assets; no API and no sign-in`. Empty if unknown."
     )
+    is_single_page: bool = Field(description="True if a pass rests on one page, without live traffic or a smoke test.")
 
 
 class DeploymentMigration(rest_api.ResponseSchema):

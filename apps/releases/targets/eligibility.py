@@ -32,6 +32,7 @@ from apps.deployments import events
 from apps.deployments.models import (
     HAS_FAILED_VERIFICATION,
     HAS_PASSED_VERIFICATION,
+    SINGLE_PAGE_LABEL,
     UNFIT_KEY,
     Deployment,
     Environment,
@@ -102,6 +103,12 @@ class Eligibility:
     incident: CausedIncident | None = None
     coverage: str = ""  # what the verification covered, if the status is `VERIFIED` and that is known
     skipped_label: str = ""  # such as "Skipped by RB-4", if the status is `ROLLED_BACK` only for that reason
+    is_single_page: bool = False  # the status is `VERIFIED`, and rests on one page
+
+    @property
+    def short_label(self) -> str:
+        """The status for a badge, which has no room for the coverage."""
+        return SINGLE_PAGE_LABEL if self.is_single_page else self.status.label
 
     @property
     def label(self) -> str:
@@ -162,15 +169,19 @@ def get_eligibility(deployment: Deployment) -> Eligibility:
     """Return the deployment's status. One query, unless it was loaded with `annotate_eligibility`."""
     row: Any = deployment
     if not hasattr(row, "target_status"):
-        row = annotate_eligibility(Deployment.objects.only("verification_coverage")).get(pk=deployment.pk)
+        rows = Deployment.objects.only("verification_coverage", "is_single_page_pass")
+        row = annotate_eligibility(rows).get(pk=deployment.pk)
     status = TargetStatus(row.target_status)
     coverage = row.verification_coverage if status == TargetStatus.VERIFIED else ""
+    is_single_page = status == TargetStatus.VERIFIED and row.is_single_page_pass
     if status == TargetStatus.ROLLED_BACK and row.skipped_by is not None:
         return Eligibility(status, skipped_label=format_skipped_label(row.skipped_by))
     if row.caused_incident is None:
-        return Eligibility(status, coverage=coverage)
+        return Eligibility(status, coverage=coverage, is_single_page=is_single_page)
     scope = Scope(UUID(row.caused_incident["service"]), UUID(row.caused_incident["environment"]))
-    return Eligibility(status, CausedIncident(row.caused_incident["number"], scope), coverage)
+    return Eligibility(
+        status, CausedIncident(row.caused_incident["number"], scope), coverage, is_single_page=is_single_page
+    )
 
 
 def find_marked_good_time(deployment: Deployment) -> datetime | None:

@@ -26,6 +26,7 @@ from apps.deployments.models import (
 )
 from apps.deployments.services import lock_environment
 from apps.health.conditions import record_processes
+from apps.health.models import LearnedSite
 from apps.releases.identity.release_identity import has_same_code
 from apps.releases.identity.resolving import find_reported_deployments, is_reported_version
 from apps.releases.tracking.conditions import record_data_stores
@@ -131,6 +132,8 @@ def _store_host_report(environment: Environment, report: HostReport) -> None:
         retained = {"by_hand": manual_promotion}
         if HOST_EVENT_KEY in environment.host_report:
             retained[HOST_EVENT_KEY] = environment.host_report[HOST_EVENT_KEY]
+        if report.live and report.live.health_path and not environment.host_state.health_path:
+            LearnedSite.objects.filter(environment=environment).update(next_at=report.fetched_at)
         environment.host_report = serialize_host_report(report, environment.host_report) | retained
         if report.live and report.live.has_workers is not None:  # unknown during a rollout, for example
             environment.has_workers = report.live.has_workers
@@ -453,6 +456,7 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
         # If the problem is only an unfinished traffic switch, omit it: that is reported as a stuck rollout instead.
         "live_problem": "" if live.is_unconfirmed else live.problem[:500],
         "is_starting": live.is_starting,
+        "health_path": sanitise_text(live.health_path) or stored_report.get("health_path"),  # a rollout can hide it
         RESTORE_POINTS_KEY: asdict(live.restore_points) if live.restore_points else None,
         "min_poll_seconds": report.min_poll_seconds,
         "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},

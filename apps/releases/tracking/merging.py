@@ -16,7 +16,13 @@ from apps.releases.tracking.conditions import record_live_release
 from apps.releases.tracking.configuration import record_configuration_change
 from apps.timeline.audit_log import SYSTEM, record_event
 
-EVIDENCE_FIELDS = ("verification_attempt", "verification_coverage", "passed_verification", "failed_previous_attempt")
+EVIDENCE_FIELDS = (
+    "verification_attempt",
+    "verification_coverage",
+    "is_single_page_pass",
+    "passed_verification",
+    "failed_previous_attempt",
+)
 MIN_TIME, MAX_TIME = datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)
 
 

@@ -18,6 +18,7 @@ from apps.deployments import events
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.health.assets import ASSETS_SOURCE
 from apps.health.conditions import Sighting, SmokeTestFigures, VerificationFigures, record_conditions
+from apps.health.learned_pages import PAGES_SOURCE
 from apps.health.models import (
     IS_SMOKE_TEST_FAILURE,
     SMOKE_TEST_SOURCE,
@@ -89,6 +90,7 @@ def _find_failure(live: Deployment) -> Sighting | None:
         error_percents={_name_series(row): row.error_percent for row in symptoms if row.kind is SymptomKind.ERRORS},
         slow=[_name_series(row) for row in symptoms if row.kind is SymptomKind.LATENCY],
         has_broken_assets=any(row.source == ASSETS_SOURCE for row in symptoms),
+        failing_pages=[f"`{row.path}`" for row in symptoms if row.source == PAGES_SOURCE],
     )
     return Sighting(str(first.pk), first.occurred_at, asdict(figures), seen_at=failed_at)
 

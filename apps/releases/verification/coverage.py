@@ -10,11 +10,13 @@ from django.utils.text import Truncator
 from apps.deployments.models import PUBLIC_URL_SOURCE
 from apps.health.assets import AssetCheck
 from apps.health.fingerprints import HTML, JSON
+from apps.health.learned_pages import SINGLE_PAGE_WARNING, LearnedPage, PageKind, PageState
 from apps.health.models import VerificationSample
 from apps.health.path_types import Fingerprint
 from apps.health.probes import describe_shell
 from apps.releases.verification.asset_assessment import list_asset_samples
 from apps.releases.verification.findings import LIVE_TRAFFIC, Assessment, Status
+from apps.releases.verification.page_assessment import list_page_checks
 from rollback_portal.text import format_count, join_names
 
 MAX_LABEL_LENGTH = 100  # of `Deployment.verification_coverage`
@@ -36,14 +38,48 @@ class Coverage:
     has_smoke_test: bool = False
     has_workers: bool = False
     shell_warning: str = ""
+    learned: Sequence[LearnedPage] = ()  # those that worked, except shells and copies of the home page
+    unchecked_paths: Sequence[str] = ()  # of the learned pages without a clear response from the release
+
+    @property
+    def is_single_page(self) -> bool:
+        """Whether the pass rests on one page. A health or version endpoint beside it is no second page."""
+        if self.has_live_traffic or self.has_smoke_test:
+            return False
+        return self.page_count + self.api_path_count + self.other_path_count == 1 and self._all_page_count <= 1
+
+    @property
+    def _all_page_count(self) -> int:
+        return self.page_count + sum(page.is_further_page for page in self.learned)
+
+    @property
+    def description(self) -> str:
+        """The label, the learned pages by name, and what a pass on so little does not show."""
+        sentences = [
+            f"Coverage: {self._counts}.",
+            f"Learned pages that worked: {join_names(page.path for page in self.learned)}." if self.learned else "",
+            f"Cached or without a clear response: {join_names(self.unchecked_paths)}." if self.unchecked_paths else "",
+            SINGLE_PAGE_WARNING if self.is_single_page else "",
+            "" if self.has_smoke_test else self.shell_warning,
+        ]
+        return " ".join(filter(None, sentences))
 
     @property
     def label(self) -> str:
+        """Such as "2 pages; no API and no sign-in; learned /pricing", with as many names as fit."""
+        paths = [page.path for page in self.learned]
+        labels = (f"{self._counts}; learned {join_names(paths, limit=limit)}" for limit in range(len(paths), 0, -1))
+        return next((label for label in labels if len(label) <= MAX_LABEL_LENGTH), self._counts)
+
+    @property
+    def _counts(self) -> str:
         """Such as "1 page and 4 assets; no API and no sign-in"."""
+        kinds = [page.kind for page in self.learned]
         counts = {
-            "page": self.page_count,
+            "page": self._all_page_count,
             "API path": self.api_path_count,
             "other path" if self.page_count or self.api_path_count else "path": self.other_path_count,
+            "health endpoint": kinds.count(PageKind.HEALTH),
             "asset": self.asset_count,
         }
         sources = {
@@ -56,15 +92,15 @@ class Coverage:
         gaps = []
         if self.has_workers:  # a smoke test may queue a job, but the portal cannot tell
             gaps.append(f"background jobs not checked{' directly' if self.has_smoke_test else ''}")
-        if self.unmeasured_path_count:
-            gaps.append(f"{format_count(self.unmeasured_path_count, 'path')} not measured")
+        if unmeasured_count := self.unmeasured_path_count + len(self.unchecked_paths):
+            gaps.append(f"{format_count(unmeasured_count, 'path')} not measured")
         if self.unknown_asset_count:
             gaps.append(f"{format_count(self.unknown_asset_count, 'asset')} not checked")
         if not self.has_live_traffic and not self.has_smoke_test:  # the portal cannot tell what those leave out
             if not self.api_path_count:
                 gaps.append("no API")
             if not self.is_signed_in:
-                gaps.append("no sign-in")
+                gaps.append("no signed-in requests" if PageKind.SIGN_IN in kinds else "no sign-in")
         # A connection can pass a release although it counted only the portal's own requests.
         label = join_names(covered) or "synthetic checks"
         if self.has_workers:
@@ -86,7 +122,17 @@ def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[Verifi
     content_types = list(types_by_page.values())
     # A shell is the same for everyone, whatever credentials the request has.
     is_signed_in = any(row.is_signed_in and row.path not in assets.shell_paths for row in observed)
+    checks = list_page_checks(samples)
+    learned = [page for page in checks[-1].pages if not page.is_duplicate] if checks else []
+    working = [page for page in learned if page.state is PageState.WORKING and not page.is_cached]
+    unchecked = [
+        page
+        for page in learned
+        if page not in working and page.state is not PageState.ABSENT and (page.is_known or page.is_cached)
+    ]
     return Coverage(
+        learned=working,
+        unchecked_paths=[page.path for page in unchecked],
         page_count=content_types.count(HTML),
         api_path_count=content_types.count(JSON),
         other_path_count=sum(content_type not in (HTML, JSON) for content_type in content_types),

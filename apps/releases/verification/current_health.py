@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import JSONField, Max, OuterRef, Q, QuerySet, Subquery
+from django.db.models import F, JSONField, Max, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import JSONObject
 
 from apps.core.array_lookups import match_ids
@@ -17,7 +17,8 @@ from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
 from apps.health.assets import AssetCheck, describe_broken
 from apps.health.conditions import describe_condition, list_open_conditions
-from apps.health.models import ConditionKind, ReleaseObservation
+from apps.health.learned_pages import PageState, describe_errors, learns_pages, parse_pages
+from apps.health.models import ConditionKind, LearnedSite, ReleaseObservation
 from apps.health.regressions import measure_regressions
 from apps.health.status import HealthFinding, HealthWarning
 from apps.health.warning_kinds import WarningKind
@@ -36,7 +37,7 @@ WARNING_KINDS: Mapping[str, WarningKind] = {
 
 
 def iter_findings(environments: Collection[Environment], now: datetime) -> Iterator[HealthFinding]:
-    """Yield a warning for each failed verification, failed smoke test, firing alert and broken asset.
+    """Yield a warning for each failed verification, failed smoke test, firing alert, broken asset and failed page.
 
     Also yield a measurement of whatever regressed in the live release, or in one that it recently replaced, until a
     pass or a later known-good mark. Two queries if nothing has failed.
@@ -52,6 +53,9 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
     for live in suspects:
         if live.assets and (faults := AssetCheck.model_validate(live.assets).faults):
             yield live.environment_id, HealthWarning(WarningKind.BROKEN_ASSETS, describe_broken(faults))
+        if live.learned_pages and learns_pages(by_id[live.environment_id]):
+            errors = describe_errors(page for page in parse_pages(live.learned_pages) if page.is_unresolved)
+            yield live.environment_id, HealthWarning(WarningKind.LEARNED_PAGE_FAILED, f"{errors} when last checked")
     regressions = _list_regressions(suspects, now)
     measurements = list(measure_regressions({row.observation_id: by_id[pk] for pk, row in regressions.items()}, now))
     yield from measurements
@@ -100,16 +104,27 @@ def _select_broken_assets() -> Subquery:
     return Subquery(periods.filter(assets__broken__0__isnull=False).values("assets"))
 
 
+@database_function(Deployment, JSONField())
+def _select_failing_pages() -> Subquery:
+    """Select the learned pages if one is unresolved. That outlasts the release, until the page is requested again."""
+    is_unresolved = Q(pages__contains=[{"state": PageState.ERROR}])
+    is_unresolved |= Q(pages__contains=[{"state": PageState.UNKNOWN, "had_error": True}])
+    sites = LearnedSite.objects.filter(environment=OuterRef("environment"), public_url=F("environment__public_url"))
+    return Subquery(sites.filter(is_unresolved).values("pages"))
+
+
 @compiled_query
 def _fetch_suspects(environment_ids: list[UUID], *, inline: bool) -> QuerySet[Any]:
-    """Return the live deployments that may have a regression or a broken asset, with each."""
+    """Return the live deployments that may have a regression, a broken asset or a failing page, with each."""
     live = Deployment.objects.filter(pk__in=Environment.objects.filter(match_ids("pk", environment_ids)).values("live"))
     if inline:
         live = live.annotate(verdict=_select_latest_verdict.inline(), assets=_select_broken_assets.inline())
+        live = live.annotate(learned_pages=_select_failing_pages.inline())
     else:
         live = live.annotate(verdict=_select_latest_verdict(), assets=_select_broken_assets())
+        live = live.annotate(learned_pages=_select_failing_pages())
     has_regression = Q(verdict__has_regression=True, verification_state__in=UNVERIFIED_STATES)
-    return live.filter(has_regression | Q(assets__isnull=False))
+    return live.filter(has_regression | Q(assets__isnull=False) | Q(learned_pages__isnull=False))
 
 
 def _get_good_mark_times(deployments: Collection[Deployment]) -> dict[str, datetime]:

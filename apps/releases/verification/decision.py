@@ -10,6 +10,7 @@ from statistics import median_high
 from apps.deployments.models import PUBLIC_URL_SOURCE, Verification, VerificationState
 from apps.health.assets import ASSETS_SOURCE
 from apps.health.edge_outages import drop_outage_readings, get_outage_causes
+from apps.health.learned_pages import PAGES_SOURCE
 from apps.health.models import HOST_SOURCE, SampleProblem, VerificationSample
 from apps.health.page_changes import list_fingerprints
 from apps.health.page_comparison import Variants, deduplicate
@@ -22,10 +23,16 @@ from apps.releases.verification.coverage import measure_coverage
 from apps.releases.verification.findings import Assessment, Status
 from apps.releases.verification.host_assessment import assess_host
 from apps.releases.verification.interruptions import find_interruptions
+from apps.releases.verification.page_assessment import assess_pages, list_page_checks
 from rollback_portal.runner.network.edge_failures import POSSIBLE_EDGE_OUTAGES
 from rollback_portal.sdk.durations import format_duration
 
-SOURCE_LABELS = {PUBLIC_URL_SOURCE: "Public URL", HOST_SOURCE: "Host", ASSETS_SOURCE: "Assets"}
+SOURCE_LABELS = {
+    PUBLIC_URL_SOURCE: "Public URL",
+    HOST_SOURCE: "Host",
+    ASSETS_SOURCE: "Assets",
+    PAGES_SOURCE: "Learned page",
+}
 SERIOUSNESS = {Status.FAILED: 3, Status.OTHER_VERSION: 2, Status.IN_DOUBT: 1}
 MAX_URGENT_SAMPLING = timedelta(minutes=1)
 
@@ -173,11 +180,12 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
     coverage = measure_coverage(assessments, evidence.samples)
     coverage = replace(coverage, has_smoke_test=evidence.has_passed_smoke_test, has_workers=evidence.has_workers)
-    scope = f"Coverage: {coverage.label}. {'' if coverage.has_smoke_test else coverage.shell_warning}".strip()
-    reason = f"No regression found in {elapsed}. {scope} {details}"
+    reason = f"No regression found in {elapsed}. {coverage.description} {details}"
     # Another source is no substitute for a path that only needs more requests.
     paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
-    return Verdict(VerificationState.VERIFIED, reason, coverage.label, may_resolve=_may_resolve(paths))
+    return Verdict(
+        VerificationState.VERIFIED, reason, coverage.label, coverage.is_single_page, may_resolve=_may_resolve(paths)
+    )
 
 
 def _describe_earlier_incident(incidents: IncidentContext, assessments: Sequence[Assessment]) -> str:
@@ -229,6 +237,8 @@ def _assess(evidence: Evidence, now: datetime) -> list[Assessment]:
     if asset_samples := list_asset_samples(sample for sample in evidence.samples if sample.measured_at <= now):
         finding = assess_assets(asset_samples, is_final=now >= evidence.window.end)
         assessments.append(Assessment(SeriesKey(ASSETS_SOURCE), finding))
+    if page_checks := list_page_checks(sample for sample in evidence.samples if sample.measured_at <= now):
+        assessments += assess_pages(page_checks, is_final=now >= evidence.window.end)
     host_samples = [sample for sample in evidence.samples if sample.source == HOST_SOURCE]
     if host_samples or evidence.host_problem:
         assessments.append(Assessment(SeriesKey(HOST_SOURCE), assess_host(host_samples, evidence.host_problem)))

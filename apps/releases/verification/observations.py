@@ -20,6 +20,7 @@ from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, 
 from apps.deployments.services import lock_environment
 from apps.health.assets import AssetCheck, record_check
 from apps.health.edge_outages import find_standing_cause
+from apps.health.learned_pages import PageCheck, learn_pages, record_page_check
 from apps.health.metrics import has_metric_source
 from apps.health.models import ReleaseObservation, SampleProblem, SmokeTestState, VerificationSample
 from apps.health.page_changes import load_known_variants
@@ -27,8 +28,9 @@ from apps.health.window import MIN_SAMPLE_INTERVAL, MINUTE, Window
 from apps.releases.tracking.live_history import find_previous_period
 from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import decision, interference, page_storage, replacement, sampling, verdict_storage
-from apps.releases.verification.baseline import collect_baseline
+from apps.releases.verification.baseline import collect_baseline, is_faulty
 from apps.releases.verification.decision import Verdict
+from apps.releases.verification.page_assessment import list_page_checks
 from apps.releases.verification.smoke_assessment import apply_smoke_tests, find_inherited_failure
 from apps.releases.verification.smoke_history import list_release_tests, select_standing_results
 
@@ -391,6 +393,9 @@ def _save_samples(observation: ReleaseObservation, samples: Sequence[Verificatio
         if sample.assets:
             check = record_check(observation.live_period, AssetCheck.model_validate(sample.assets))
             sample.assets = check.model_dump(mode="json")
+        if sample.pages:
+            page_check = record_page_check(observation.live_period, PageCheck.model_validate(sample.pages))
+            sample.pages = page_check.model_dump(mode="json")
     VerificationSample.objects.bulk_create(samples)
 
 
@@ -409,8 +414,18 @@ def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
         return
     verdict_storage.finish(observation, verdict, now)
     page_storage.record_observation(observation, now)
+    if verdict.state != VerificationState.FAILED and not verdict.looks_faulty and not verdict.found_regression:
+        _learn_pages(observation)
     if verdict.had_failing_dependency and not period.ended_at:
         request_verification(period.deployment)
+
+
+def _learn_pages(observation: ReleaseObservation) -> None:
+    """Learn from a release that showed no fault, even if it was replaced early, unless it was rolled back."""
+    period = observation.live_period
+    checks = list_page_checks(observation.samples.filter(pages__isnull=False).order_by("measured_at"))
+    if checks and not (period.ended_at and is_faulty(period.deployment)):
+        learn_pages(period.environment, checks[-1])
 
 
 def _add_smoke_tests(deployment: Deployment, verdict: Verdict, now: datetime) -> Verdict:

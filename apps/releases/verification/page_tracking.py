@@ -189,9 +189,10 @@ def _find_suspended_pass(live: Deployment) -> ReleaseObservation | None:
 
 
 def _restore_pass(live: Deployment, observation: ReleaseObservation, now: datetime) -> None:
-    verdict_storage.store(
-        live, Verdict(VerificationState.VERIFIED, observation.reason, live.verification_coverage), now
+    verdict = Verdict(
+        VerificationState.VERIFIED, observation.reason, live.verification_coverage, live.is_single_page_pass
     )
+    verdict_storage.store(live, verdict, now)
     record_event(events.VERIFICATION_RESTORED, live, by=SYSTEM, **get_deployment_names(live))
 
 

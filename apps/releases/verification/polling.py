@@ -25,6 +25,7 @@ from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, 
 from apps.deployments.services import find_probe_route, lock_environment
 from apps.health import metrics
 from apps.health.cpu_load import measure_shared_load
+from apps.health.learned_pages import learns_pages
 from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.probes import has_local_packet_loss
 from apps.health.symptoms import Symptom, SymptomKind
@@ -36,6 +37,7 @@ from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import observations, sampling
 from apps.releases.verification.asset_assessment import AssetSample, list_asset_samples
 from apps.releases.verification.interference import find_blocker
+from apps.releases.verification.page_sampling import PageSampler
 
 POLL_SECONDS = 5
 BATCH_SIZE = 100
@@ -144,7 +146,10 @@ def _submit_check(observation: ReleaseObservation, executor: Executor, now: date
             route = find_probe_route(environment)
             checked = observation.samples.filter(assets__isnull=False).order_by("measured_at")
             assets = None if find_blocker(environment, now) else list_asset_samples(checked)
-            samplers.append(partial(_sample_with_load, environment, period.deployment, window, now, route, assets))
+            pages = PageSampler.load(observation, window) if assets is not None and learns_pages(environment) else None
+            samplers.append(
+                partial(_sample_with_load, environment, period.deployment, window, now, route, assets, pages)
+            )
     return PendingSamples(observation, executor.submit(_run_samplers, samplers))
 
 
@@ -155,9 +160,10 @@ def _sample_with_load(
     now: datetime,
     route: ProbeRoute | None,
     asset_samples: Sequence[AssetSample] | None,
+    page_sampler: PageSampler | None,
 ) -> Samples:
     cpu_load = measure_shared_load(environment, route)
-    samples = sampling.sample_public_url(environment, deployment, window, now, route, asset_samples)
+    samples = sampling.sample_public_url(environment, deployment, window, now, route, asset_samples, page_sampler)
     for sample in samples:
         sample.cpu_load = cpu_load
     return samples

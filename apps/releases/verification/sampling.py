@@ -9,13 +9,14 @@ from datetime import datetime, timedelta
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.deployments.services import load_headers
-from apps.health.definition import get_version_path, list_paths, list_requested_paths, list_round_paths
+from apps.health.definition import HOME_PATH, get_version_path, list_paths, list_requested_paths, list_round_paths
 from apps.health.metrics import MetricSource, sample_metrics
 from apps.health.models import HOST_SOURCE, MAX_DETAIL_LENGTH, SampleProblem, VerificationSample
 from apps.health.probes import (
     Page,
     PathResult,
     PathTotals,
+    ProbeResult,
     Responder,
     check_assets,
     compute_asset_digest,
@@ -30,6 +31,8 @@ from apps.health.window import MINUTE, Window
 from apps.providers.runners import ProbeRoute
 from apps.releases.identity.resolving import is_reported_version
 from apps.releases.verification.asset_assessment import AssetSample, is_check_due, list_asset_samples
+from apps.releases.verification.page_assessment import list_page_checks
+from apps.releases.verification.page_sampling import PageSampler
 
 MAX_SAMPLE_SECONDS = 2.0  # no further round starts after this, so a slow service gets fewer requests
 PRIOR_MINUTES = (2, 15)  # the traffic just before a window, and whether it was sustained
@@ -44,20 +47,26 @@ def sample_public_url(
     now: datetime,
     route: ProbeRoute | None,
     asset_samples: Sequence[AssetSample] | None = None,
+    page_sampler: PageSampler | None = None,
 ) -> list[VerificationSample]:
     """Probe the public URL in rounds, and return a sample for each path. Call it outside a transaction.
 
     A round requests the same paths as a synthetic check, so that their latencies are comparable.
     `asset_samples` are the window's asset checks so far. With None, as during a rollout, no asset is requested.
+    Without a `page_sampler`, no learned page is.
     """
     paths = list_round_paths(environment)
     target_count = window.get_requests_per_path(len(list_paths(environment)))
+    target_count -= min(page_sampler.owed_count, target_count // 2) if page_sampler else 0
+    home: ProbeResult | None = None
     deadline = time.monotonic() + MAX_SAMPLE_SECONDS
     results: list[PathResult] = []
     pages: dict[str, Page] = {}
     for _ in range(0, target_count, paths.count(paths[0])):
         round_results = probe_paths(environment, route, paths, keep_bodies=True)
         pages |= {page.path: page for page in read_pages(row for row in round_results if row.path not in pages)}
+        if home is None and HOME_PATH in pages:
+            home = pages[HOME_PATH].chain.final  # before its body is trimmed
         for result in round_results:
             result.trim()
         version = _read_served_version(environment, route, round_results)
@@ -78,6 +87,10 @@ def sample_public_url(
     loaded = list(pages.values())
     if loaded and asset_samples is not None and is_check_due(asset_samples, compute_asset_digest(loaded), window, now):
         samples[0].assets = check_assets(loaded, route, load_headers(environment)).model_dump(mode="json")
+    # While the monitored path fails, as in a restart, the other pages would add nothing.
+    is_up = not any(result.failed or result.chain.final.response is None for result in results)
+    if page_sampler and is_up and (check := page_sampler.sample(environment, route, home, window, now)):
+        samples[0].pages = check.model_dump(mode="json")
     return samples
 
 
@@ -131,6 +144,11 @@ def add_probe_rates(environment: Environment, samples: Sequence[VerificationSamp
             check.request_count
             for at, check in list_asset_samples(observed)
             if reading.started_at <= at < reading.measured_at
+        )
+        sent_count += sum(
+            check.request_count
+            for check in list_page_checks(observed)
+            if reading.started_at <= check.at < reading.measured_at
         )
         reading.probes_per_minute = sent_count / (timedelta(seconds=reading.span_seconds) / MINUTE)
 

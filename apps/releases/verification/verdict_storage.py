@@ -26,6 +26,7 @@ STORED_FIELDS = (
     "verification_state",
     "verification_reason",
     "verification_coverage",
+    "is_single_page_pass",
     "passed_verification",
     "failed_previous_attempt",
     "adverse_evidence_at",
@@ -91,6 +92,7 @@ def _save(deployment: Deployment, verdict: Verdict, now: datetime, *, keep_state
     if verdict.state == VerificationState.VERIFIED:
         deployment.passed_verification, deployment.adverse_evidence_at = True, None
         deployment.verification_coverage, deployment.failed_previous_attempt = verdict.coverage, False
+        deployment.is_single_page_pass = verdict.is_single_page
     elif verdict.state == VerificationState.FAILED:
         deployment.passed_verification = False
         deployment.failed_previous_attempt = keep_state

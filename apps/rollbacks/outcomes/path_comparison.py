@@ -8,6 +8,7 @@ from http import HTTPStatus
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.health.assets import AssetCheck, AssetHistory, get_latest_check
+from apps.health.learned_pages import LearnedPage, PageCheck, PageState, get_page_check
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import MIN_FAILED_ROUNDS, judge_path, judge_paths
@@ -40,7 +41,38 @@ def read_before(run: Rollback, started_at: datetime) -> Readings:
     replaced = [row for row in periods if row.kind is PeriodKind.SERVING or row.deployment_id == run.previous_id]
     readings = _read_paths(environment, Interval((replaced or periods)[-1].start, started_at))
     live_period = environment.live_periods.filter(started_at__lt=started_at).order_by("started_at").last()
+    readings = _read_pages_before(get_page_check(live_period), started_at - get_window(environment)) | readings
     return _add_broken_assets(readings, get_latest_check(live_period) or AssetCheck())
+
+
+def _read_pages_before(check: PageCheck | None, since: datetime) -> Readings:
+    """Read the learned pages. An error stands, but a page that last worked before `since` may have broken unseen."""
+    if check is None:
+        return {}
+    pages = [page for page in check.pages if page.is_regression or (page.is_known and check.at >= since)]
+    return {page.path: _read_page(page) for page in pages}
+
+
+def _read_page(page: LearnedPage) -> PathReading:
+    state = PathState.PASSING if page.state is PageState.WORKING else PathState.UNKNOWN
+    # One sighting is unknown, unless the page never worked on this release and so is not requested again.
+    if page.state is PageState.ERROR and (page.had_error or not page.is_known):
+        state = PathState.FAILING
+    return PathReading(state, page.status, is_learned=True)
+
+
+def _compare_pages(environment: Environment, before: Readings, interval: Interval) -> tuple[Readings, Readings]:
+    """Return `before` without the learned pages that did not fail at either time, and the others' readings afterwards.
+
+    A page that failed, and has not been requested since, has no reading. One that the target lacks is left out.
+    """
+    check = get_page_check(environment.live_periods.filter(started_at__lt=interval.end).order_by("started_at").last())
+    pages = check.pages if check else ()
+    failed = {path for path, reading in before.items() if reading.is_learned and reading.is_failing}
+    failed -= {page.path for page in pages if page.state is PageState.ABSENT}
+    after = {page.path: _read_page(page) for page in pages if page.is_regression or page.path in failed}
+    relevant = {path: row for path, row in before.items() if not row.is_learned or path in failed or path in after}
+    return relevant, after
 
 
 def _add_broken_assets(readings: Readings, check: AssetCheck) -> Readings:
@@ -121,6 +153,8 @@ def compare_paths(
         if not reading.is_failing or path not in latest or latest[path].failures
     }
     after = _add_assets_after(environment, before, after, interval, awaits_assets=awaits_assets)
+    before, pages_after = _compare_pages(environment, before, interval)
+    after = pages_after | after
     paths = {*before, *after}
     if "" not in after and any(path and reading.is_failing for path, reading in before.items()):
         paths.discard("")  # rounds without paths, which nothing measures again

@@ -59,7 +59,8 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
 
 @compiled_query
 def _fetch_targets(target_ids: list[UUID]) -> QuerySet[Deployment]:
-    return annotate_eligibility(Deployment.objects.filter(match_ids("pk", target_ids)).only("verification_coverage"))
+    targets = Deployment.objects.filter(match_ids("pk", target_ids))
+    return annotate_eligibility(targets.only("verification_coverage", "is_single_page_pass"))
 
 
 def describe_new_verdict(run: Rollback) -> str:

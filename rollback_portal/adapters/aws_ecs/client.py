@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import batched, islice
 from typing import Any
 
 from rollback_portal.sdk.api_client import AccessDeniedError
@@ -16,6 +17,8 @@ Json = dict[str, Any]
 ECS = AwsClient("Amazon ECS", service="ecs", target_prefix="AmazonEC2ContainerServiceV20141113")
 MAX_HISTORY = 10  # each task definition in the history costs one request per poll
 PAGE_SIZE, MAX_PAGES = 100, 50
+MAX_STOPPED_TASKS = 3 * PAGE_SIZE
+TASKS_SUBJECT = "The service's stopped tasks"
 HISTORY_SUBJECT = "The service's deployment history"
 
 
@@ -116,6 +119,15 @@ def describe_task_definition(access: ConnectionConfig, name: str) -> Json | None
         raise ECS.build_read_error(access, response, f"The task definition {sanitise_text(get_resource_name(name))}")
     definition: Json = response.json()["taskDefinition"]
     return definition
+
+
+def list_stopped_tasks(access: ConnectionConfig) -> list[Json]:
+    """Return the service's stopped tasks, which ECS lists for at least an hour. Raises ProviderError."""
+    key = get_service_key(access)
+    parameters = {"cluster": key["cluster"], "serviceName": key["service"], "desiredStatus": "STOPPED"}
+    arns = islice(_iter_list(access, "ListTasks", "taskArns", TASKS_SUBJECT, parameters), MAX_STOPPED_TASKS)
+    bodies = ({"cluster": key["cluster"], "tasks": list(batch)} for batch in batched(arns, PAGE_SIZE, strict=False))
+    return [task for body in bodies for task in ECS.call(access, "DescribeTasks", body, TASKS_SUBJECT)["tasks"]]
 
 
 def _list_predecessors(access: ConnectionConfig, oldest: Json) -> list[Json]:

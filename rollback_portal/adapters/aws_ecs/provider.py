@@ -23,6 +23,7 @@ from rollback_portal.sdk.contract import (
     Finding,
     Outcome,
     OutcomeKind,
+    ProviderError,
     RateLimit,
     ResolvedParameters,
 )
@@ -90,7 +91,7 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
     address_required = False
     uses_external_id = True
     min_poll_seconds = 30.0
-    rate_limit = RateLimit(requests=1200, seconds=60, requests_per_poll=client.MAX_HISTORY + 4)
+    rate_limit = RateLimit(requests=1200, seconds=60, requests_per_poll=client.MAX_HISTORY + 6)
     support = "https://console.aws.amazon.com/support/home"
     restores = "The task definition comes back with the release: its images, variables, roles, CPU and memory."
     lasting_effects = (
@@ -230,6 +231,10 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
             defined_names.update(container["name"] for container in definition["containerDefinitions"])
         if container_name and container_name not in defined_names:
             warnings.append(f"The task definition has no container named “{sanitise_text(container_name)}”.")
+        try:
+            client.list_stopped_tasks(access)
+        except ProviderError as error:
+            warnings.append(f"Crashed tasks cannot be counted without ecs:ListTasks and ecs:DescribeTasks. {error}")
         return [
             Finding("ok", f"Acting as {aws.get_caller_identity(access).arn}.", "identity"),
             *super().check_access(access, state),

@@ -16,17 +16,19 @@ from rollback_portal.adapters.aws_ecs import client
 from rollback_portal.adapters.aws_ecs.client import HistoryEntry, Json, get_resource_name
 from rollback_portal.adapters.aws_ecs.strategies import REVERT_FAILED, Strategy, TrafficShift, fetch_traffic_shift
 from rollback_portal.adapters.aws_ecs.task_definitions import collect_variables, get_container, get_origin
+from rollback_portal.runner.health_commands import find_health_path
 from rollback_portal.sdk.api_client import require_timestamp
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.capabilities.variables import fingerprint_variables
-from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.image_names import split_image
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.hosting import HostState
 
 COMMIT_LABEL = "org.opencontainers.image.revision"
 COMMIT_RE = re.compile(r"[0-9a-f]{7,40}")
+FAILED_HEALTH_CHECK_RE = re.compile(r"Task failed (?:ELB|container) health checks")
 MAX_ORIGIN_LENGTH = 120
 SHORT_DIGEST_LENGTH = 12
 FAILURE_BY_STATUS = {
@@ -112,6 +114,8 @@ def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
     is_shifting = shift is not None and not has_revert_failed
     is_unfinished = current_deployment.get("rolloutState") == "IN_PROGRESS" or has_old_tasks or is_shifting
     is_rolling_out = is_unfinished and current.reference not in failures
+    containers = current.definition["containerDefinitions"] if current.definition else []
+    container = get_container(containers, details.container_name) if containers else {}
     return HostState(
         releases=_build_releases(access, details, serving),
         serving=serving,
@@ -120,7 +124,29 @@ def read_state(access: ConnectionConfig) -> HostState[ServiceDetails]:
         is_rolling_out=is_rolling_out,
         failures=failures,
         problem="" if is_rolling_out else _describe_problem(details.service),
+        processes=_read_crashes(access, current) if list(serving) == [current.reference] else None,
+        health_path=find_health_path([dig(container, "healthCheck", "command")]),
     )
+
+
+def _read_crashes(access: ConnectionConfig, rollout: Rollout) -> tuple[ProcessStatus, ...] | None:
+    """Count the rollout's crashed tasks as restarts of one process, because each replacement is a new task.
+
+    Returns None if they cannot be read, which must not prevent a rollback. The connection check reports it.
+    """
+    try:
+        tasks = client.list_stopped_tasks(access)
+    except ProviderError:
+        return None
+    own_tasks = [task for task in tasks if get_resource_name(task.get("startedBy", "")) == rollout.id]
+    return (ProcessStatus("task", restarts=sum(map(_has_crashed, own_tasks))),)
+
+
+def _has_crashed(task: Json) -> bool:
+    """Return False for a task that a deployment, a scale-in, a user or a Spot interruption stopped."""
+    if task.get("stopCode") == "ServiceSchedulerInitiated":  # only the reason tells a failed health check from those
+        return bool(FAILED_HEALTH_CHECK_RE.match(task.get("stoppedReason", "")))
+    return task.get("stopCode") == "EssentialContainerExited"
 
 
 def _read_details(access: ConnectionConfig) -> ServiceDetails:

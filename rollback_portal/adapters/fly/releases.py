@@ -167,7 +167,18 @@ def _build_state(app: App, releases: Sequence[HostedDeployment], *, has_all_rele
         is_complete=has_all_releases,
         processes=tuple(machine.process for machine in machines if not machine.config.get("schedule")),
         has_workers=_has_workers(machines),
+        health_path=_find_health_path(machines),
     )
+
+
+def _find_health_path(machines: Sequence[Machine]) -> str:
+    """Return the path of an HTTP check of a machine that receives requests."""
+    for config in (machine.config for machine in machines if machine.config.get("services")):
+        checks = [check for service in config["services"] for check in service.get("checks") or ()]
+        for check in (*checks, *(config.get("checks") or {}).values()):
+            if check.get("type") == "http" and check.get("path"):
+                return str(check["path"])
+    return ""
 
 
 def _has_workers(machines: Sequence[Machine]) -> bool | None:

@@ -117,6 +117,7 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
         problem=_describe_problem(instance, newest_active) if newest_active else "",
         is_complete=not data["built"]["pageInfo"]["hasNextPage"],
         processes=(ProcessStatus("service", is_crashing=any(node["status"] == "CRASHED" for node in active)),),
+        health_path=_get_health_path(instance, newest_active) if newest_active else "",
     )
 
 
@@ -140,8 +141,11 @@ def _is_job(instance: ServiceInstance, node: Deployment) -> bool:
     """Return True if the deployment may exit: it runs on a schedule, or has neither a domain nor a health check."""
     if _get_deploy_setting(node, "cronSchedule") or instance["cronSchedule"]:
         return True
-    has_health_check = _get_deploy_setting(node, "healthcheckPath") or instance["healthcheckPath"]
-    return not has_health_check and not any(instance["domains"].values())
+    return not _get_health_path(instance, node) and not any(instance["domains"].values())
+
+
+def _get_health_path(instance: ServiceInstance, node: Deployment) -> str:
+    return str(_get_deploy_setting(node, "healthcheckPath") or instance["healthcheckPath"] or "")
 
 
 def _get_deploy_setting(node: Deployment, name: str) -> object:

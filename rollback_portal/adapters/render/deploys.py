@@ -91,6 +91,7 @@ def read_service_state(access: ConnectionConfig) -> HostState[Service]:
         problem=SUSPENDED_MESSAGE if service.is_suspended else "",
         is_held=service.supports_auto_deploy and not is_auto_deploy_on,  # new releases do not go live automatically
         is_complete=len(deploys) < PAGE_SIZE,
+        health_path=sanitise_text(dig(settings, "serviceDetails", "healthCheckPath")),
         # The settings that a rollback overwrites, and that undoing it restores.
         team_settings={TRIGGER_SETTING: service.auto_deploy_trigger} if is_auto_deploy_on else {},
     )

@@ -21,6 +21,7 @@ from rollback_portal.runner.compose.rollout import serialise_rollout
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.compose.status_cache import CachedProject
 from rollback_portal.runner.compose.workers import list_workers
+from rollback_portal.runner.health_commands import find_health_path
 from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.text import join_names
 
@@ -85,6 +86,11 @@ def read_status(project: CachedProject, keep_releases: int, *, may_record: bool)
         "processes": state.serialise_processes() if current else None,
         "dependencies": state.serialise_dependencies(),
         "workers": list_workers(state, project.proxies) if current else None,
+        "health_path": find_health_path(
+            (state.config.services[service].get("healthcheck") or {}).get("test")
+            for service in state.containers
+            if service not in state.data_stores and service not in project.proxies
+        ),
         "role_notes": state.list_role_notes(),
     }
 

@@ -149,6 +149,7 @@ class LiveRelease:
     Stable ones may be left out. One that keeps restarting or crashing fails the release's verification.
     `dependencies` includes those without a problem, and is None if the host does not report them.
     `has_workers` is whether the application has long-running processes that receive no requests, or None if unknown.
+    `health_path` is the path that the host's own HTTP health check requests, or "" if none is known.
     `restore_points` is None unless a runner keeps them for the project.
     `restartable_services` is None unless a runner may start and restart the project's containers.
 
@@ -175,6 +176,7 @@ class LiveRelease:
     is_switching: bool | None = None
     restore_points: RestorePointReport | None = None
     restartable_services: tuple[RestartableService, ...] | None = None
+    health_path: str = ""
 
     @property
     def served_reference(self) -> str:

@@ -140,6 +140,7 @@ class TargetStatus:
     stuck_reason: str = ""
     unfinished_release: str = ""
     has_workers: bool | None = None
+    health_path: str = ""
     is_starting: bool = False
     is_switching: bool | None = None
     restore_points: RestorePointReport | None = None
@@ -347,6 +348,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             processes=status.processes,
             dependencies=status.dependencies,
             has_workers=status.has_workers,
+            health_path=status.health_path,
             is_starting=status.is_starting,
             is_switching=status.is_switching,
             restore_points=status.restore_points,
@@ -387,6 +389,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 stuck_reason=sanitise_text(rollout.get("stuck_reason")),
                 unfinished_release=sanitise_text(data.get("unfinished_release")),
                 has_workers=None if data.get("workers") is None else bool(data["workers"]),
+                health_path=sanitise_text(data.get("health_path")),
                 is_starting=bool(data.get("is_starting")),
                 is_switching=None if data.get("is_switching") is None else bool(data["is_switching"]),
                 restore_points=restore_points.parse_report(data.get(RESTORE_POINTS_KEY)),

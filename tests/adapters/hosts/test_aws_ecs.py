@@ -20,6 +20,7 @@ from rollback_portal.adapters.aws_ecs.provider import AwsEcsProvider
 from rollback_portal.adapters.aws_ecs.strategies import Strategy, TrafficShift
 from rollback_portal.adapters.aws_ecs.task_definitions import build_copy, get_origin
 from rollback_portal.sdk import http_client
+from rollback_portal.sdk.capabilities.hosting import ProcessStatus
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -310,6 +311,29 @@ def test_hook_timeouts_extend_the_rollout_time(stage: str, timeout: dict[str, in
     strategy = Strategy.from_service({"deploymentConfiguration": configuration, "deployments": []})
     assert strategy.rollout_seconds == strategy.shift_seconds + 60 * minutes
     assert strategy.has_unbounded_hook is (minutes == 0)
+
+
+def test_only_crashed_tasks_of_the_live_deployment_count_as_restarts(service: Service) -> None:
+    stops = [
+        ("EssentialContainerExited", "Essential container in task exited", 1),
+        ("ServiceSchedulerInitiated", "Scaling activity initiated by (deployment ecs-svc/3)", 1),
+        ("UserInitiated", "Task stopped by user", 1),
+        ("SpotInterruption", "Your Spot Task was interrupted.", 1),
+        ("ServiceSchedulerInitiated", "Task failed container health checks", 2),
+        ("ServiceSchedulerInitiated", "Task failed ELB health checks in (target-group shop)", 3),
+    ]
+    for code, reason, count in stops:
+        service.control("stop_task", code=code, reason=reason)
+        assert PROVIDER.live(service.access).processes == (ProcessStatus("task", count),)
+    service.roll_back()
+    assert PROVIDER.live(service.access).processes == (ProcessStatus("task", 0),)
+
+
+def test_policy_without_task_permissions_still_rolls_back(service: Service) -> None:
+    service.control("configure", denied_operations=["ListTasks"])
+    assert PROVIDER.live(service.access).processes is None
+    assert any("ecs:ListTasks" in finding.message for finding in PROVIDER.check_connection(service.access))
+    assert service.roll_back() is VerificationStatus.SATISFIED
 
 
 def test_crashed_release_keeps_its_traffic_until_the_shift(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -137,7 +137,7 @@ class Benchmark:
                 baseline,
                 candidate,
                 service.scenario.may_be_inconclusive,
-                service.scenario.has_paths,
+                service.scenario.has_paths or service.scenario.is_synthetic,  # which has metrics
                 service.scenario.may_be_missed,
             )
         )

@@ -19,6 +19,7 @@ from pathlib import Path
 
 HOME, PRODUCTS, CART, ACCOUNT, SEARCH = "/", "/products", "/cart", "/account", "/search"
 ACCOUNT_SUMMARY, LOCALISED_HOME, MAINTENANCE = "/account/summary", "/en/", "/maintenance"
+SIGN_IN, ABOUT, JOBS = "/login", "/about", "/jobs"  # linked, but opened by no visitor
 ANY_PATH = "*"
 TITLES = {
     HOME: "Home",
@@ -29,6 +30,9 @@ TITLES = {
     ACCOUNT_SUMMARY: "Account",
     SEARCH: "Search",
     MAINTENANCE: "Back soon",
+    SIGN_IN: "Sign in",
+    ABOUT: "About us",
+    JOBS: "Jobs",
 }
 OFFERS = ("Half-price seeds", "New tools have arrived", "Free delivery this week", "Last chance for bulbs")
 NAVIGATION_SCRIPT, STALLED_ORDERS_NOTICE = '<script src="/navigation.js"></script>', "<p>Your order is queued.</p>"
@@ -52,6 +56,8 @@ class Behaviour:
     redirects: dict[str, str] = field(default_factory=dict)
     challenged_path: str | None = None
     has_navigation: bool = True
+    links: tuple[str, ...] = ()  # on the home page
+    removed_paths: tuple[str, ...] = ()
     is_in_maintenance: bool = False  # every path serves that page, without a redirect
     is_redesigned: bool = False
     has_varying_content: bool = False
@@ -133,10 +139,11 @@ class Shop:
         redirects = {ACCOUNT: ACCOUNT_SUMMARY, **self.behaviour.redirects}
         if path != MAINTENANCE and (location := redirects.get(ANY_PATH) or redirects.get(path)):
             return Response(302, headers={"Location": location, "Cache-Control": "no-store"})
-        if path not in TITLES:
+        if path not in TITLES or path in self.behaviour.removed_paths:
             return Response(404, "<title>Not found</title>")
         body = self._render_page(MAINTENANCE if self.behaviour.is_in_maintenance else path)
         if path in (HOME, LOCALISED_HOME):
+            body += "".join(f'<a href="{link}">{link}</a>' for link in self.behaviour.links)
             max_age = self.behaviour.home_max_age_seconds
             headers = {"Cache-Control": f"public, max-age={max_age}"} if max_age else {}
             return Response(200, body + (NAVIGATION_SCRIPT if self.behaviour.has_navigation else ""), headers)

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from tests.benchmarks.faulty_releases.application import (
+    ABOUT,
     ACCOUNT_SUMMARY,
     ANY_PATH,
     CART,
     HOME,
+    JOBS,
     LOCALISED_HOME,
     MAINTENANCE,
     PRODUCTS,
     SEARCH,
+    SIGN_IN,
     Behaviour,
 )
 from tests.benchmarks.faulty_releases.spa.server import Trait
@@ -68,6 +71,14 @@ class Scenario:
         return not (self.is_nextjs or self.is_spa)
 
 
+LINKED = Behaviour(links=(SIGN_IN, ABOUT, JOBS, CART, "/logout"))
+
+
+def build_linked_scenario(name: str, candidate: Behaviour, baseline: Behaviour = LINKED) -> Scenario:
+    """Return a scenario without listed paths, so that the portal learns the home page's links."""
+    return Scenario(name, Release(candidate, purges_cache=True), Release(baseline), has_paths=False)
+
+
 def list_faulty_scenarios(window_seconds: float) -> list[Scenario]:
     """Return the scenarios whose candidate is meant to be faulty."""
     halfway = window_seconds / 2
@@ -75,6 +86,7 @@ def list_faulty_scenarios(window_seconds: float) -> list[Scenario]:
         Scenario("all-500", Release(Behaviour(error_rates={ANY_PATH: 1}), purges_cache=True)),
         Scenario("all-400", Release(Behaviour(error_rates={ANY_PATH: 1}, error_status=400))),
         Scenario("listed-path-500", Release(Behaviour(error_rates={CART: 1}))),
+        build_linked_scenario("linked-page-500", replace(LINKED, error_rates={CART: 1})),
         Scenario("unlisted-30-percent-errors", Release(Behaviour(error_rates={SEARCH: 0.3}))),
         Scenario("unlisted-5-percent-errors", Release(Behaviour(error_rates={SEARCH: 0.05}))),
         Scenario(
@@ -108,6 +120,7 @@ def list_healthy_scenarios(window_seconds: float) -> list[Scenario]:
         "varying-content": Release(Behaviour(has_varying_content=True)),
         "redirecting-home": Release(Behaviour(redirects={HOME: LOCALISED_HOME})),
     }
+    never_working = replace(LINKED, error_rates={JOBS: 1, ABOUT: 0.003})
     return [
         *(Scenario(name, release, baseline=release) for name, release in permanent_traits.items()),
         Scenario("slow-start-30s", Release(Behaviour(startup_seconds=30))),
@@ -121,6 +134,11 @@ def list_healthy_scenarios(window_seconds: float) -> list[Scenario]:
         Scenario("cold-cache", Release(Behaviour(cold_cache_seconds=90), purges_cache=True)),
         Scenario("bot-challenge", Release(Behaviour(challenged_path=CART)), may_be_inconclusive=True),
         Scenario("redesign", Release(Behaviour(is_redesigned=True), purges_cache=True)),
+        build_linked_scenario("linked-pages-unchanged", LINKED),
+        build_linked_scenario("linked-page-never-worked", never_working, baseline=never_working),
+        build_linked_scenario("linked-page-slow", replace(LINKED, hang_rates={JOBS: 1})),
+        build_linked_scenario("linked-page-protected", replace(LINKED, error_rates={JOBS: 1}, error_status=403)),
+        build_linked_scenario("linked-pages-moved", replace(LINKED, removed_paths=(JOBS,), redirects={ABOUT: HOME})),
         Scenario("slow-migration", Release(Behaviour(startup_seconds=240), migration_seconds=240), has_worker=True),
         Scenario("healthy-worker", Release(), has_worker=True),
     ]

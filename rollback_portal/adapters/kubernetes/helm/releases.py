@@ -85,6 +85,7 @@ def live(access: ConnectionConfig) -> LiveRelease:
     if live_revision is None or workload is None:
         return replace(live_release, deployments=hosted_deployments)
 
+    live_release = replace(live_release, health_path=processes.get_health_path(workload))
     pods = digests.list_pods_if_readable(access, workload)
     is_spec_live = live_release.moving_to in ("", live_release.reference)
     if pods and is_spec_live:

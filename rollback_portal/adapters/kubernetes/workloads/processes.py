@@ -30,6 +30,14 @@ def is_worker(workload: Workload) -> bool:
     return not any(container.get("ports") for container in containers)
 
 
+def get_health_path(workload: Workload) -> str:
+    """Return the path of the first HTTP readiness probe, or else liveness probe, or ""."""
+    containers = dig(workload.template, "spec", "containers") or []
+    probes = ("readinessProbe", "livenessProbe")
+    paths = (dig(container, probe, "httpGet", "path") for container in containers for probe in probes)
+    return str(next(filter(None, paths), ""))
+
+
 def describe_wait(pods: Iterable[Mapping[str, object]]) -> str:
     """Return which init container the pods wait for, or "" if any pod has started or crashed."""
     active = [pod for pod in pods if not _has_ended(pod)]

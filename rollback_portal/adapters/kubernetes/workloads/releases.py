@@ -61,6 +61,7 @@ def live(access: ConnectionConfig) -> LiveRelease:
         deployments=_list_hosted_deployments(access, workload, history, pods),
         processes=processes.list_unstable(revisions.filter_pods(pods, served)) if pods and served else None,
         waiting_reason=processes.describe_wait(pods),
+        health_path=processes.get_health_path(workload),
     )
 
 

@@ -149,6 +149,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             problem=state.problem,
             processes=state.processes if state.live else None,
             has_workers=state.has_workers,
+            health_path=state.health_path,
         )
         pin = ProductionPin(configured_release, since=None) if is_pinned else None
         return live, pin

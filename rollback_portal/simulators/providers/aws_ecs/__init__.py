@@ -1,8 +1,8 @@
 """Simulates one ECS service, its ECR repository and STS.
 
 Further control actions: `deregister` {version}, `delete_image` {version}, `move_tag` {version, to}, `redeploy`, which
-forces a new deployment, and `configure` {controller?, reverts?, history_seconds?, is_headless?, denied_operations?,
-lists_newest_first?}.
+forces a new deployment, `stop_task` {code, reason?} and `configure` {controller?, reverts?, history_seconds?,
+is_headless?, denied_operations?, lists_newest_first?}.
 """
 
 from __future__ import annotations
@@ -297,6 +297,10 @@ OPERATIONS: dict[str, Callable[[EcsApp, Record], Record]] = {
     "DescribeServiceDeployments": _describe_service_deployments,
     "DescribeServiceRevisions": _describe_service_revisions,
     "DescribeTaskDefinition": lambda app, body: {"taskDefinition": app.find_definition(body["taskDefinition"])},
+    "ListTasks": lambda app, body: {"taskArns": [task["taskArn"] for task in app.state["stopped_tasks"]]},
+    "DescribeTasks": lambda app, body: {
+        "tasks": [task for task in app.state["stopped_tasks"] if task["taskArn"] in body["tasks"]]
+    },
     "RegisterTaskDefinition": _register_task_definition,
     "UpdateService": _update_service,
     "StopServiceDeployment": _stop_service_deployment,
@@ -332,7 +336,7 @@ def dispatch(world: World, request: Request) -> Response:
 
 
 def _seed(state: State) -> None:
-    state.update(copies=[], moved_tags={}, controller="ECS", reverts=True, history_seconds=90 * DAY)
+    state.update(copies=[], stopped_tasks=[], moved_tags={}, controller="ECS", reverts=True, history_seconds=90 * DAY)
     state.update(strategy="ROLLING", is_headless=False, denied_operations=[], lists_newest_first=False)
 
 
@@ -350,6 +354,18 @@ def _flag_release(flag: str) -> ControlAction:
 def _move_tag(world: World, params: dict[str, Any]) -> None:
     app = EcsApp(world, SLUG)
     app.state["moved_tags"][params["version"]] = app.get_tags()[params["to"]]
+
+
+def _stop_task(world: World, params: dict[str, Any]) -> None:
+    """Stop a task of the serving deployment. ECS replaces it at once."""
+    app = EcsApp(world, SLUG)
+    task = {
+        "taskArn": f"{ARN}:task/{CLUSTER}/{len(app.state['stopped_tasks']):032}",
+        "startedBy": f"ecs-svc/{app.serving_rollout['number']:019}",
+        "stopCode": params["code"],
+        "stoppedReason": params.get("reason", ""),
+    }
+    app.state["stopped_tasks"].append(task)
 
 
 def _redeploy(world: World, params: dict[str, object]) -> None:
@@ -385,6 +401,7 @@ SIMULATOR = HostSimulator(
         "delete_image": _flag_release("is_image_deleted"),
         "move_tag": _move_tag,
         "redeploy": _redeploy,
+        "stop_task": _stop_task,
         "configure": lambda world, params: world.state(SLUG).update(params),
     },
 ).build()
