@@ -15,7 +15,7 @@ from apps.deployments.services import find_probe_route, load_headers
 from apps.health.assets import ASSETS_SOURCE, compare_with_baseline, get_latest_check
 from apps.health.cpu_load import measure_shared_load
 from apps.health.definition import list_paths
-from apps.health.learned_pages import PAGES_SOURCE, PageState, list_learned_pages
+from apps.health.learned_pages import PAGES_SOURCE, PageHealth, list_learned_pages
 from apps.health.metrics import METRIC_ROLES, load_metric_sources, sample_metrics
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
@@ -158,9 +158,9 @@ def _confirm_page(environment: Environment, path: str) -> Confirmation:
         return Confirmation.UNKNOWN
     checker = PageChecker(environment, find_probe_route(environment))
     states = {checker.request(page).state for _ in range(MIN_FAILURES)}
-    if PageState.ERROR in states:
+    if PageHealth.ERROR in states:
         return Confirmation.CONFIRMED
-    return Confirmation.UNKNOWN if PageState.UNKNOWN in states else Confirmation.NOT_REPRODUCED
+    return Confirmation.UNKNOWN if PageHealth.UNKNOWN in states else Confirmation.NOT_REPRODUCED
 
 
 def _confirm_assets(environment: Environment, since: datetime) -> Confirmation:

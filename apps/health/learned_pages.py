@@ -30,7 +30,7 @@ class PageKind(StrEnum):
     LINK = "link"
 
 
-class PageState(StrEnum):
+class PageHealth(StrEnum):
     WORKING = "working"
     FLAKY = "flaky"  # a server error, but not when the request was repeated
     ERROR = "error"  # a server error, twice in a row if the page is known
@@ -43,7 +43,7 @@ class LearnedPage(BaseModel, frozen=True):
 
     path: str
     kind: PageKind = PageKind.LINK
-    state: PageState = PageState.UNKNOWN
+    state: PageHealth = PageHealth.UNKNOWN
     status: int | None = None
     is_cached: bool = False  # so the response did not come from the release
     is_home: bool = False  # the monitored home page redirects to it
@@ -53,12 +53,12 @@ class LearnedPage(BaseModel, frozen=True):
 
     @property
     def is_regression(self) -> bool:
-        return self.is_known and self.state is PageState.ERROR
+        return self.is_known and self.state is PageHealth.ERROR
 
     @property
     def is_unresolved(self) -> bool:
         """Whether it failed, and has not had another result since."""
-        return self.is_regression or (self.is_known and self.had_error and self.state is PageState.UNKNOWN)
+        return self.is_regression or (self.is_known and self.had_error and self.state is PageHealth.UNKNOWN)
 
     @property
     def is_further_page(self) -> bool:
@@ -117,7 +117,7 @@ def record_page_check(period: LivePeriod, check: PageCheck) -> PageCheck:
     learned = {page.path: page for page in parse_pages(site.pages)}
     # A rollback can bring back a page that never worked on its target, and that a later release repaired.
     first = get_page_check(period.deployment.live_periods.filter(pages__isnull=False).order_by("started_at").first())
-    failed = [page for page in (first.pages if first else ()) if page.state is PageState.ERROR]
+    failed = [page for page in (first.pages if first else ()) if page.state is PageHealth.ERROR]
     never_worked = {page.path for page in failed if not page.is_known}
     pages = []
     for page in check.pages:
@@ -142,7 +142,7 @@ def learn_pages(environment: Environment, check: PageCheck) -> None:
     pages = [
         page
         for page in check.pages
-        if page.state is PageState.WORKING or (page.is_known and page.state is not PageState.ABSENT)
+        if page.state is PageHealth.WORKING or (page.is_known and page.state is not PageHealth.ABSENT)
     ]
     site.public_url = environment.public_url
     save_pages(site, sorted(pages, key=lambda page: not page.is_unresolved)[:MAX_PAGES])
@@ -160,7 +160,7 @@ def accept_failing_pages(deployment: Deployment) -> None:
 def describe_errors(pages: Iterable[LearnedPage]) -> str:
     """Return a phrase such as "/login returned 500"."""
     return join_names(
-        f"{page.path} returned {page.status if page.state is PageState.ERROR else 'a server error'}" for page in pages
+        f"{page.path} returned {page.status if page.state is PageHealth.ERROR else 'a server error'}" for page in pages
     )
 
 

@@ -36,8 +36,8 @@ VERB_RE = re.compile(
     r"|cerrar|salir|sair|esci|baja)\b"
 )
 SIGN_IN_RE = re.compile(r"\b(?:(?:log|sign) ?(?:in|on)|sessions? new|anmelden|connexion|iniciar sesion|inloggen)\b")
-ACTION_ATTRIBUTE_RE = re.compile(r"(?:data-)?(?:hx-|up-|phx-|wire:)|.*(?:method|confirm|click)|data-remote$|download$")
-TOKEN_RE = re.compile(r"(?=[a-z]*\d)[a-z\d]{20}|[\da-f]{8}-[\da-f]{4}-|[;@\\]", re.IGNORECASE)
+ACTION_ATTRIBUTE_RE = re.compile(r"^(?:data-)?(?:hx-|up-|phx-|wire:)|method|confirm|click|^(?:data-remote|download)$")
+TOKEN_RE = re.compile(r"(?=[a-z]{0,19}\d)[a-z\d]{20}|[\da-f]{8}-[\da-f]{4}-|[;@\\]", re.IGNORECASE)
 IGNORED_PARAMETER_RE = re.compile(r"utm_|ref$|next$|from$|continue$|callbackurl$|redirect|return", re.IGNORECASE)
 PAGE_PARAMETERS = frozenset({"p", "page", "page_id", "id", "cat", "category", "tag", "tab", "view", "title", "route"})
 PAGE_SUFFIXES = frozenset({"", ".html", ".htm", ".php", ".asp", ".aspx", ".jsp", ".cfm"})
@@ -86,7 +86,7 @@ class LinkParser(HTMLParser):
             self._open_link = None
             if "href" in attributes and not self._template_depth and len(self.links) < MAX_LINKS:
                 is_nofollow = "nofollow" in attributes.get("rel", "").lower()
-                acts = any(map(ACTION_ATTRIBUTE_RE.match, attributes))
+                acts = any(map(ACTION_ATTRIBUTE_RE.search, attributes))
                 self._open_link = Link(attributes["href"], is_excluded=is_nofollow or acts)
                 self.links.append(self._open_link)
         for name in ("title", "aria-label", "alt"):

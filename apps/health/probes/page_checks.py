@@ -19,7 +19,7 @@ from apps.deployments.models import Environment
 from apps.deployments.services import NO_HEADERS, get_origin, load_headers
 from apps.health.definition import HOME_PATH, build_url, list_paths
 from apps.health.documents import parse_document, resolve_url
-from apps.health.learned_pages import MAX_PAGES, LearnedPage, PageCheck, PageKind, PageState
+from apps.health.learned_pages import MAX_PAGES, LearnedPage, PageCheck, PageHealth, PageKind
 from apps.health.links import ROBOT_NAME, Link, get_safe_path, parse_links, sort_by_variety
 from apps.health.markup import is_html
 from apps.health.probes.http import ProbeResult
@@ -83,7 +83,7 @@ class PageChecker:
                 if path := get_safe_path(location, self.environment.public_url):
                     kind = PageKind.SIGN_IN if Link(location).is_sign_in else page.kind
                     queue.appendleft(LearnedPage(path=path, kind=kind))
-            if sum(page.state is PageState.WORKING for page in linked.values()) == MAX_PAGES:
+            if sum(page.state is PageHealth.WORKING for page in linked.values()) == MAX_PAGES:
                 break
         return list((linked | results).values())
 
@@ -99,14 +99,14 @@ class PageChecker:
             return page, ""
         chain = self._get(self._get_url(page), is_api=page.kind is PageKind.HEALTH)
         state = _judge(chain)
-        if state is PageState.ERROR and is_known:  # repeating any other would only add errors to the site's metrics
+        if state is PageHealth.ERROR and is_known:  # repeating any other would only add errors to the site's metrics
             chain = self._get(self._get_url(page), is_api=page.kind is PageKind.HEALTH)
-            state = PageState.FLAKY if _judge(chain) is PageState.WORKING else _judge(chain)
+            state = PageHealth.FLAKY if _judge(chain) is PageHealth.WORKING else _judge(chain)
         if chain.responder is Responder.RATE_LIMIT:
             self._deadline = 0
         is_cached = chain.responder is Responder.CACHE and not self.environment.monitoring.is_static
         page = page.model_copy(update={"state": state, "status": chain.final.effective_status, "is_cached": is_cached})
-        if state is PageState.WORKING and self._home:
+        if state is PageHealth.WORKING and self._home:
             page = self._compare_with_home(page, chain.final, self._home)
         return page, _get_location(chain.final)
 
@@ -127,9 +127,9 @@ class PageChecker:
         for _ in range(1 + MAX_HOME_REDIRECTS):
             chain = self._get(build_url(self.environment, {"path": path}))
             state = _judge(chain)
-            if state is PageState.WORKING:
+            if state is PageHealth.WORKING:
                 return chain.final
-            self.is_complete = state is PageState.ABSENT
+            self.is_complete = state is PageHealth.ABSENT
             if not (path := get_safe_path(_get_location(chain.final), public_url)):
                 break
         return None
@@ -163,13 +163,13 @@ class PageChecker:
         if location.endswith("robots.txt") and get_origin(location) == get_origin(url):
             chain = self._get(location, is_api=True)
         state, response = _judge(chain), chain.final.response
-        if response is None or state in (PageState.ERROR, PageState.UNKNOWN):
+        if response is None or state in (PageHealth.ERROR, PageHealth.UNKNOWN):
             self.is_complete = False
             return None
         if _get_location(chain.final).endswith("robots.txt"):
             return None
         robots = RobotFileParser()
-        body = response.body[:MAX_ROBOTS_BYTES] if state is PageState.WORKING else b""
+        body = response.body[:MAX_ROBOTS_BYTES] if state is PageHealth.WORKING else b""
         robots.parse(body.decode("utf-8-sig", errors="replace").splitlines())
         return robots
 
@@ -192,14 +192,14 @@ def _get_location(result: ProbeResult) -> str:
     return resolve_url(result.url, result.stream.location or "")
 
 
-def _judge(chain: RedirectChain) -> PageState:
+def _judge(chain: RedirectChain) -> PageHealth:
     response, status = chain.final.response, chain.final.effective_status
     if response is None or status is None or chain.responder in (Responder.CHALLENGE, Responder.RATE_LIMIT):
-        return PageState.UNKNOWN
+        return PageHealth.UNKNOWN
     if status == HTTPStatus.SERVICE_UNAVAILABLE and "retry-after" in response.headers:  # a rate limit too
-        return PageState.UNKNOWN
+        return PageHealth.UNKNOWN
     if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-        return PageState.ERROR
+        return PageHealth.ERROR
     if status >= HTTPStatus.MULTIPLE_CHOICES or chain.final.stream.location or chain.responder is Responder.SIGN_IN:
-        return PageState.ABSENT
-    return PageState.UNKNOWN if PathResult("", chain).reports_origin_failure else PageState.WORKING
+        return PageHealth.ABSENT
+    return PageHealth.UNKNOWN if PathResult("", chain).reports_origin_failure else PageHealth.WORKING

@@ -11,7 +11,7 @@ from apps.deployments import permissions
 from apps.deployments.api import get_environment_or_404
 from apps.deployments.models import Environment
 from apps.health.definition import list_paths
-from apps.health.learned_pages import PageKind, PageState, list_learned_pages, load_site
+from apps.health.learned_pages import PageHealth, PageKind, list_learned_pages, load_site
 from apps.releases.verification.page_learning import adopt_learned_pages, remove_learned_page
 from apps.web import rest_api
 from apps.web.requests import Request
@@ -26,7 +26,7 @@ class LearnedPageEntry(rest_api.ResponseSchema):
 
     path: str
     kind: PageKind = Field(description="`health` is the endpoint that the host declares.")
-    state: PageState = Field(description="`absent` means removed, redirected or protected.")
+    state: PageHealth = Field(description="`absent` means removed, redirected or protected.")
     status: int | None = Field(description="The HTTP status. Null if there was no response.")
 
 

@@ -40,6 +40,7 @@ from apps.deployments.models import (
     add_coverage,
     non_production_filter,
 )
+from apps.health.learned_pages import SINGLE_PAGE_WARNING
 from apps.health.models import ReleaseObservation
 from apps.incidents.causes import get_causes, list_impacts
 from apps.releases.targets.availability import IS_UNAVAILABLE
@@ -120,6 +121,8 @@ class Eligibility:
         """The explanation for everyone who may see the release. It names no incident and no other environment."""
         if self.skipped_label:
             return f"{self.skipped_label}, which replaced a later release with an earlier one."
+        if self.is_single_page:
+            return f"Verified after it went live: {self.coverage}. {SINGLE_PAGE_WARNING}"
         if self.coverage:
             return f"Verified after it went live: {self.coverage}."
         return REASONS[self.status].format(incident="an incident")

@@ -10,7 +10,7 @@ from django.utils.text import Truncator
 from apps.deployments.models import PUBLIC_URL_SOURCE
 from apps.health.assets import AssetCheck
 from apps.health.fingerprints import HTML, JSON
-from apps.health.learned_pages import SINGLE_PAGE_WARNING, LearnedPage, PageKind, PageState
+from apps.health.learned_pages import SINGLE_PAGE_WARNING, LearnedPage, PageHealth, PageKind
 from apps.health.models import VerificationSample
 from apps.health.path_types import Fingerprint
 from apps.health.probes import describe_shell
@@ -124,11 +124,11 @@ def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[Verifi
     is_signed_in = any(row.is_signed_in and row.path not in assets.shell_paths for row in observed)
     checks = list_page_checks(samples)
     learned = [page for page in checks[-1].pages if not page.is_duplicate] if checks else []
-    working = [page for page in learned if page.state is PageState.WORKING and not page.is_cached]
+    working = [page for page in learned if page.state is PageHealth.WORKING and not page.is_cached]
     unchecked = [
         page
         for page in learned
-        if page not in working and page.state is not PageState.ABSENT and (page.is_known or page.is_cached)
+        if page not in working and page.state is not PageHealth.ABSENT and (page.is_known or page.is_cached)
     ]
     return Coverage(
         learned=working,

@@ -17,7 +17,7 @@ from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
 from apps.health.assets import AssetCheck, describe_broken
 from apps.health.conditions import describe_condition, list_open_conditions
-from apps.health.learned_pages import PageState, describe_errors, learns_pages, parse_pages
+from apps.health.learned_pages import PageHealth, describe_errors, learns_pages, parse_pages
 from apps.health.models import ConditionKind, LearnedSite, ReleaseObservation
 from apps.health.regressions import measure_regressions
 from apps.health.status import HealthFinding, HealthWarning
@@ -107,8 +107,8 @@ def _select_broken_assets() -> Subquery:
 @database_function(Deployment, JSONField())
 def _select_failing_pages() -> Subquery:
     """Select the learned pages if one is unresolved. That outlasts the release, until the page is requested again."""
-    is_unresolved = Q(pages__contains=[{"state": PageState.ERROR}])
-    is_unresolved |= Q(pages__contains=[{"state": PageState.UNKNOWN, "had_error": True}])
+    is_unresolved = Q(pages__contains=[{"state": PageHealth.ERROR}])
+    is_unresolved |= Q(pages__contains=[{"state": PageHealth.UNKNOWN, "had_error": True}])
     sites = LearnedSite.objects.filter(environment=OuterRef("environment"), public_url=F("environment__public_url"))
     return Subquery(sites.filter(is_unresolved).values("pages"))
 

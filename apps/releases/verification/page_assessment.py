@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from itertools import pairwise, takewhile
 
-from apps.health.learned_pages import PAGES_SOURCE, LearnedPage, PageCheck, PageState, describe_errors
+from apps.health.learned_pages import PAGES_SOURCE, LearnedPage, PageCheck, PageHealth, describe_errors
 from apps.health.models import VerificationSample
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.samples import SeriesKey
@@ -17,7 +17,7 @@ MIN_FAILED_CHECKS = 3
 MIN_ERROR_DURATION = timedelta(seconds=30)
 MIN_RELAPSES = 3
 RECOVERY_CHECKS = 3
-ERROR_STATES = (PageState.ERROR, PageState.FLAKY)
+ERROR_STATES = (PageHealth.ERROR, PageHealth.FLAKY)
 
 
 def list_page_checks(samples: Iterable[VerificationSample]) -> list[PageCheck]:
@@ -41,7 +41,7 @@ def assess_pages(checks: Sequence[PageCheck], *, is_final: bool) -> list[Assessm
 def _assess_page(page: LearnedPage, checks: Sequence[PageCheck], *, is_final: bool) -> Finding | None:
     error = describe_errors([page])
     if page.is_regression:
-        failed = list(takewhile(lambda check: _get_state(check, page.path) is PageState.ERROR, reversed(checks)))
+        failed = list(takewhile(lambda check: _get_state(check, page.path) is PageHealth.ERROR, reversed(checks)))
         duration = failed[0].at - failed[-1].at
         # Behind a cached home page, only these pages show a brief restart.
         is_restart = page.status in UNAVAILABLE_STATUSES and duration <= MAX_INTERRUPTION
@@ -53,16 +53,16 @@ def _assess_page(page: LearnedPage, checks: Sequence[PageCheck], *, is_final: bo
         return Finding(Status.IN_DOUBT, explanation, looks_faulty=looks_faulty, may_resolve=True)
     if page.is_unresolved:
         return Finding(Status.IN_DOUBT, f"{error} earlier, and has given no clear response since.", may_resolve=True)
-    if page.state is not PageState.ABSENT and _count_relapses(checks, page.path) >= MIN_RELAPSES:
+    if page.state is not PageHealth.ABSENT and _count_relapses(checks, page.path) >= MIN_RELAPSES:
         return Finding(Status.IN_DOUBT, f"{error} in some checks.", looks_faulty=True)
     return None
 
 
 def _count_relapses(checks: Sequence[PageCheck], path: str) -> int:
     """Count how often the page began to fail. One unbroken outage counts once."""
-    states = [PageState.WORKING, *(_get_state(check, path) for check in checks)]
-    return sum(before is not PageState.ERROR and state in ERROR_STATES for before, state in pairwise(states))
+    states = [PageHealth.WORKING, *(_get_state(check, path) for check in checks)]
+    return sum(before is not PageHealth.ERROR and state in ERROR_STATES for before, state in pairwise(states))
 
 
-def _get_state(check: PageCheck, path: str) -> PageState:
-    return next((page.state for page in check.pages if page.path == path), PageState.UNKNOWN)
+def _get_state(check: PageCheck, path: str) -> PageHealth:
+    return next((page.state for page in check.pages if page.path == path), PageHealth.UNKNOWN)

@@ -28,7 +28,7 @@ from apps.deployments.services import (
     require_locked_active,
 )
 from apps.health.definition import list_paths
-from apps.health.learned_pages import PageKind, PageState, list_learned_pages, load_site, parse_pages, save_pages
+from apps.health.learned_pages import PageHealth, PageKind, list_learned_pages, load_site, parse_pages, save_pages
 from apps.health.models import LearnedSite
 from apps.health.probes import PageChecker
 from apps.timeline.audit_log import record_event
@@ -76,7 +76,7 @@ def _learn(lease: Lease[LearnedSite]) -> None:
         if site is None or site.public_url != environment.public_url:
             return
         known = {page.path: page for page in parse_pages(site.pages)}
-        working = [page for page in pages if page.state is PageState.WORKING and page.path not in known]
+        working = [page for page in pages if page.state is PageHealth.WORKING and page.path not in known]
         if known:  # only an observation shows whether the live release is a better source
             working = [page for page in working if page.kind is PageKind.HEALTH]
         should_retry = not checker.is_complete and not known

@@ -9,7 +9,7 @@ from datetime import datetime
 from django.db.models import Count, Sum
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
-from apps.health.learned_pages import LearnedPage, PageCheck, PageState, load_site, parse_pages
+from apps.health.learned_pages import LearnedPage, PageCheck, PageHealth, load_site, parse_pages
 from apps.health.models import ReleaseObservation
 from apps.health.probes import PageChecker, ProbeResult
 from apps.health.window import Window
@@ -55,7 +55,7 @@ class PageSampler:
         latest = self.checks[-1]
         due_paths = list_suspect_paths(self.checks)
         if latest.at < window.end <= now:
-            due_paths |= {page.path for page in latest.pages if page.is_known or page.state is PageState.WORKING}
+            due_paths |= {page.path for page in latest.pages if page.is_known or page.state is PageHealth.WORKING}
         if not due_paths:
             return None
         checker = PageChecker(environment, route)

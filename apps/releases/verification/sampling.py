@@ -87,8 +87,8 @@ def sample_public_url(
     loaded = list(pages.values())
     if loaded and asset_samples is not None and is_check_due(asset_samples, compute_asset_digest(loaded), window, now):
         samples[0].assets = check_assets(loaded, route, load_headers(environment)).model_dump(mode="json")
-    # While the monitored path fails, as in a restart, the other pages would add nothing.
-    is_up = not any(result.failed or result.chain.final.response is None for result in results)
+    # While the monitored path fails or is rate-limited, the other pages would add nothing.
+    is_up = not any(result.failed or result.chain.responder in (None, Responder.RATE_LIMIT) for result in results)
     if page_sampler and is_up and (check := page_sampler.sample(environment, route, home, window, now)):
         samples[0].pages = check.model_dump(mode="json")
     return samples

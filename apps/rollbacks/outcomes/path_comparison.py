@@ -8,7 +8,7 @@ from http import HTTPStatus
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.health.assets import AssetCheck, AssetHistory, get_latest_check
-from apps.health.learned_pages import LearnedPage, PageCheck, PageState, get_page_check
+from apps.health.learned_pages import LearnedPage, PageCheck, PageHealth, get_page_check
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import MIN_FAILED_ROUNDS, judge_path, judge_paths
@@ -54,9 +54,9 @@ def _read_pages_before(check: PageCheck | None, since: datetime) -> Readings:
 
 
 def _read_page(page: LearnedPage) -> PathReading:
-    state = PathState.PASSING if page.state is PageState.WORKING else PathState.UNKNOWN
+    state = PathState.PASSING if page.state is PageHealth.WORKING else PathState.UNKNOWN
     # One sighting is unknown, unless the page never worked on this release and so is not requested again.
-    if page.state is PageState.ERROR and (page.had_error or not page.is_known):
+    if page.state is PageHealth.ERROR and (page.had_error or not page.is_known):
         state = PathState.FAILING
     return PathReading(state, page.status, is_learned=True)
 
@@ -69,7 +69,7 @@ def _compare_pages(environment: Environment, before: Readings, interval: Interva
     check = get_page_check(environment.live_periods.filter(started_at__lt=interval.end).order_by("started_at").last())
     pages = check.pages if check else ()
     failed = {path for path, reading in before.items() if reading.is_learned and reading.is_failing}
-    failed -= {page.path for page in pages if page.state is PageState.ABSENT}
+    failed -= {page.path for page in pages if page.state is PageHealth.ABSENT}
     after = {page.path: _read_page(page) for page in pages if page.is_regression or page.path in failed}
     relevant = {path: row for path, row in before.items() if not row.is_learned or path in failed or path in after}
     return relevant, after

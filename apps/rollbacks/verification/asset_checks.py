@@ -9,7 +9,7 @@ from apps.core.clock import database_now
 from apps.deployments.models import LivePeriod
 from apps.deployments.services import find_probe_route, load_headers
 from apps.health.assets import ACCEPT_ASSETS_ADVICE, describe_broken, record_check
-from apps.health.learned_pages import PageState, describe_errors, list_learned_pages, record_page_check
+from apps.health.learned_pages import PageHealth, describe_errors, list_learned_pages, record_page_check
 from apps.health.periods import is_rolling_out
 from apps.health.probes import PageChecker, check_assets
 from apps.rollbacks.models import Rollback
@@ -51,9 +51,9 @@ def _add_learned_pages(period: LivePeriod, result: CheckResult) -> CheckResult:
         return result
     checker = PageChecker(environment, find_probe_route(environment))
     check = record_page_check(period, checker.build_check([checker.request(page) for page in pages], database_now()))
-    if failing := [page for page in check.pages if page.state is PageState.ERROR or page.is_unresolved]:
+    if failing := [page for page in check.pages if page.state is PageHealth.ERROR or page.is_unresolved]:
         return _add_reading(result, "unknown", f"Recovery is not confirmed: {describe_errors(failing)}.")
-    working = join_names(page.path for page in check.pages if page.state is PageState.WORKING)
+    working = join_names(page.path for page in check.pages if page.state is PageHealth.WORKING)
     return _add_reading(result, "done", f"{working} loaded.") if working else result
 
 

@@ -91,7 +91,7 @@ class AwsEcsProvider(EcrImageChecks, HostingProvider[ServiceDetails]):
     address_required = False
     uses_external_id = True
     min_poll_seconds = 30.0
-    rate_limit = RateLimit(requests=1200, seconds=60, requests_per_poll=client.MAX_HISTORY + 6)
+    rate_limit = RateLimit(requests=1200, seconds=60, requests_per_poll=client.MAX_HISTORY + 5)
     support = "https://console.aws.amazon.com/support/home"
     restores = "The task definition comes back with the release: its images, variables, roles, CPU and memory."
     lasting_effects = (

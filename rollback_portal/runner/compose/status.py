@@ -86,13 +86,14 @@ def read_status(project: CachedProject, keep_releases: int, *, may_record: bool)
         "processes": state.serialise_processes() if current else None,
         "dependencies": state.serialise_dependencies(),
         "workers": list_workers(state, project.proxies) if current else None,
-        "health_path": find_health_path(
-            (state.config.services[service].get("healthcheck") or {}).get("test")
-            for service in state.containers
-            if service not in state.data_stores and service not in project.proxies
-        ),
+        "health_path": _find_health_path(state, project),
         "role_notes": state.list_role_notes(),
     }
+
+
+def _find_health_path(state: ProjectState, project: Project) -> str:
+    services = [name for name in state.containers if name not in state.data_stores and name not in project.proxies]
+    return find_health_path((state.config.services[name].get("healthcheck") or {}).get("test") for name in services)
 
 
 def _find_pending_release(

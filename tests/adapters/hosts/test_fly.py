@@ -139,6 +139,12 @@ def test_machine_without_services_is_a_worker_beside_one_that_serves(config: dic
     assert releases._has_workers([other]) is not True
 
 
+def test_health_path_is_that_of_a_machine_that_serves() -> None:
+    worker = Machine({"config": {"checks": {"alive": {"type": "http", "path": "/worker"}}}})
+    server = Machine({"config": {"services": [{"checks": [{"type": "tcp"}, {"type": "http", "path": "/up"}]}]}})
+    assert (releases._find_health_path([worker]), releases._find_health_path([worker, server])) == ("", "/up")
+
+
 def test_restarts_come_from_the_latest_exit_event(driver: HostDriver) -> None:
     exits = [{"type": "exit", "request": {"exit_event": {"exit_code": 1}, "restart_count": count}} for count in (3, 2)]
     for state, events in (("started", [{"type": "start"}, *exits]), ("stopped", exits)):

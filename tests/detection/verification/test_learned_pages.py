@@ -27,9 +27,9 @@ from tests.support.clients import sign_in
 
 @pytest.fixture
 def shop(team, monkeypatch):
-    monkeypatch.setattr("apps.health.window.MAX_REQUESTS_PER_SAMPLE", 4)  # enough for a threshold of 30%
+    monkeypatch.setattr("apps.health.window.MAX_REQUESTS_PER_SAMPLE", 8)  # enough for a threshold of 20%
     with serve_shop() as server:
-        team.configure(public_url=server.url, error_threshold_percent=30, verification_minutes=1)
+        team.configure(public_url=server.url, error_threshold_percent=20, verification_minutes=1)
         team.environment.refresh_from_db()
         yield server
 

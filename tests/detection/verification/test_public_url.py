@@ -204,7 +204,7 @@ def test_redirect_that_leads_nowhere_fails(team, location):
 
 def test_latency_includes_the_page_behind_a_redirect(team):
     team.site.redirects = {"/": "/login"}
-    assert team.run(team.deploy("v1")).coverage == "1 path; no API and no sign-in"
+    assert team.run(team.deploy("v1")).coverage == "1 path; no API and no signed-in requests; learned /login"
     team.site.latency_seconds_by_path = {"/login": 1.5}
 
     verdict = team.run(team.deploy("v2"))

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from apps.deployments.models import Environment
-from apps.health.learned_pages import LearnedPage, PageCheck, PageState, load_site, save_pages
+from apps.health.learned_pages import LearnedPage, PageCheck, PageHealth, load_site, save_pages
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification.error_baseline import run_url_check
 from tests.health.support.shop import serve_shop
@@ -29,7 +29,7 @@ def run(scenario, shop, monkeypatch):
 
 
 def store_history(run, status, *, age=timedelta(minutes=1), home_status=200):
-    state = PageState.WORKING if status == 200 else PageState.ERROR
+    state = PageHealth.WORKING if status == 200 else PageHealth.ERROR
     page = LearnedPage(path="/login", state=state, status=status, is_known=True, had_error=status != 200)
     check = PageCheck(at=run.approved_at - age, public_url=run.environment.public_url, pages=(page,))
     run.environment.live_periods.filter(deployment=run.previous).update(pages=check.model_dump(mode="json"))
