@@ -30,6 +30,7 @@ MONITORING_MODULES = {
     "apps.incidents.impact.recovery",
     "apps.readiness.scheduler",
     "apps.releases.targets.probe",
+    "apps.releases.verification.page_learning",
     "apps.releases.verification.polling",
     "apps.rollbacks.outcomes.effectiveness",
 }
