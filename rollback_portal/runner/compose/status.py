@@ -21,6 +21,7 @@ from rollback_portal.runner.compose.rollout import serialise_rollout
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.compose.status_cache import CachedProject
 from rollback_portal.runner.compose.workers import list_workers
+from rollback_portal.runner.health_commands import find_health_path
 from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.text import join_names
 
@@ -85,8 +86,14 @@ def read_status(project: CachedProject, keep_releases: int, *, may_record: bool)
         "processes": state.serialise_processes() if current else None,
         "dependencies": state.serialise_dependencies(),
         "workers": list_workers(state, project.proxies) if current else None,
+        "health_path": _find_health_path(state, project),
         "role_notes": state.list_role_notes(),
     }
+
+
+def _find_health_path(state: ProjectState, project: Project) -> str:
+    services = [name for name in state.containers if name not in state.data_stores and name not in project.proxies]
+    return find_health_path((state.config.services[name].get("healthcheck") or {}).get("test") for name in services)
 
 
 def _find_pending_release(
