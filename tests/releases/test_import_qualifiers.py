@@ -111,7 +111,24 @@ def test_unreleased_deployments_are_skipped_without_hiding_a_retry(check_rows: C
     )
     assert [bool(row.entry and row.entry.skip_reason) for row in skipped] == [True] * len(statuses)
     assert retry.entry
-    assert (retry.entry.skip_reason, retry.entry.value["good"], retry.entry.details["good"]) == ("", True, "yes")
+    assert (retry.entry.skip_reason, retry.entry.value["good"], retry.entry.details["good"]) == ("", None, "unknown")
+
+
+def test_only_an_explicit_mark_imports_a_deployment_as_known_good(check_rows: CheckRows) -> None:
+    good_by_column = {
+        **{("status", cell): None for cell in ("success", "Succeeded", "READY", "passed", "ok", "true")},
+        ("conclusion", "success"): None,
+        ("success", "true"): None,
+        ("Successful", "yes"): None,
+        ("success", "false"): False,
+        ("status", "known good"): True,
+        ("good", "yes"): True,
+        ("Known good", "ok"): True,
+    }
+    for (heading, cell), good in good_by_column.items():
+        (row,) = check_rows(f"version,date,{heading}\n1.0,2026-03-04,{cell}")
+        assert row.entry
+        assert (row.entry.value["good"], row.entry.warnings) == (good, []), (heading, cell)
 
 
 def test_good_column_overrides_status(check_rows: CheckRows) -> None:

@@ -195,7 +195,7 @@ def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str
         apply_history(deployment, history, is_new=deployment.created_at >= started_at)
     environment_ids = {row["environment"].pk for row in rows}
     Environment.objects.filter(pk__in=environment_ids).update(next_poll_at=None)  # poll immediately
-    return "Mark successful deployments as known good to use them as rollback targets."
+    return "You can select them as rollback targets. Automatic rollbacks use only those that are known good."
 
 
 def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, str]]:

@@ -17,9 +17,9 @@ from apps.web.bulk_import import (
 )
 
 # Values are normalised like headings, so “in_progress” and “In progress” are the same.
-GOOD_STATUSES = frozenset(
-    {"good", "knowngood", "ok", "success", "successful", "succeeded", "passed", "ready", "worked"}
-)
+GOOD_STATUSES = frozenset({"good", "knowngood", "worked"})
+# In a status column, these say that the deployment finished, not that the release worked.
+SUCCESS_STATUSES = frozenset({"ok", "success", "successful", "succeeded", "passed", "ready"})
 BAD_STATUSES = frozenset({"bad", "knownbad", "rolledback", "reverted", "unfit", "broken"})
 RELEASED_STATUSES = frozenset({
     "active", "inactive", "live", "current", "deployed", "released", "published", "promoted", "superseded",
@@ -42,12 +42,12 @@ DECISIVE_WORDS = frozenset({
     "cancelled", "canceled", "aborted", "skipped", "rejected", "queued", "pending", "waiting", "awaiting", "failed",
 })  # fmt: skip
 STATUS_COLUMNS = (
-    Column("good", ("known good", "worked", "successful", "success")),
+    Column("good", ("known good", "worked")),
     Column(
         "status",
         (
             "conclusion", "result", "outcome", "state", "ready state", "deployment status", "deploy status",
-            "release status", "build status",
+            "release status", "build status", "successful", "success",
         ),
         selection=Selection.ALL,
         qualifier=True,
@@ -118,11 +118,10 @@ def _is_recognised(cell: Cell) -> bool:
 
 
 def _infer_good(status_cells: list[Cell], *, has_unknown_status: bool) -> bool | None:
-    """Return False if any status is bad, True if one is good and none is unknown, and otherwise None."""
-    verdicts = {_parse_good(cell) for cell in status_cells}
-    if False in verdicts:
+    """Return False if any status is bad, True if one says “good” and none is unknown, and otherwise None."""
+    if any(_parse_good(cell) is False for cell in status_cells):
         return False
-    if True in verdicts and not has_unknown_status:
+    if any(_get_status(cell) in GOOD_STATUSES for cell in status_cells) and not has_unknown_status:
         return True
     return None
 
@@ -133,7 +132,7 @@ def _get_status(cell: Cell) -> str:
 
 def _parse_good(cell: Cell) -> bool | None:
     status = _get_status(cell)
-    if status in GOOD_STATUSES:
+    if status in GOOD_STATUSES or status in SUCCESS_STATUSES:
         return True
     if status in BAD_STATUSES or status in FAILED_STATUSES:
         return False
