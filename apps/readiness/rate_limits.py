@@ -1,8 +1,4 @@
-"""Keeps background checks within the providers' rate limits, so that a rollback has enough requests left.
-
-A connection does not identify the account of its credentials. All of an organisation's connections to one hosting
-provider therefore count as one account.
-"""
+"""Keeps background checks within the providers' rate limits, so that a rollback has enough requests left."""
 
 from __future__ import annotations
 
@@ -19,14 +15,13 @@ from apps.accounts.authentication import count_attempt, get_attempt_count
 from apps.deployments.models import EnvironmentConnection
 from apps.providers.connections import parse_findings
 from apps.providers.models import Connection
-from apps.providers.registry import UnknownProviderError, get_provider
 from apps.readiness.context import CheckContext
 from apps.readiness.models import EnvironmentReadiness
+from apps.releases.tracking import load_quota
 from rollback_portal.sdk.contract import ErrorCategory
 from rollback_portal.sdk.outcomes import MAX_WAIT_SECONDS
 
 POLLS_PER_CHECK = 8  # a check sends about as many requests to the host as this many polls
-MAX_RATE_LIMIT_SHARE = 0.2
 URGENT_RESERVE_SHARE = 0.5
 BACKOFF = timedelta(seconds=MAX_WAIT_SECONDS)  # the longest Retry-After that the portal honours
 
@@ -50,24 +45,20 @@ class Budget:
 DEFAULT_BUDGET = Budget(check_count=60, window_seconds=60)
 
 
-def get_budget(provider_slug: str) -> Budget:
+def get_budget(account: HostingAccount) -> Budget:
     """Return how many readiness checks fit into their share of the provider's rate limit."""
-    try:
-        limit = get_provider(provider_slug).rate_limit
-    except UnknownProviderError:
-        return DEFAULT_BUDGET
-    if limit is None:
+    quota = load_quota(account.organisation_id, account.provider)
+    if quota is None:
         return DEFAULT_BUDGET
     # Providers declare only the cost of polling the live release, so estimate a check's cost from that.
-    requests_per_check = POLLS_PER_CHECK * limit.requests_per_poll
-    available_requests = MAX_RATE_LIMIT_SHARE * limit.requests
-    check_count = int(available_requests / requests_per_check)
-    return Budget(max(check_count, 1), limit.seconds)
+    requests_per_check = POLLS_PER_CHECK * quota.limit.requests_per_poll
+    check_count = int(quota.readiness_requests / requests_per_check)
+    return Budget(max(check_count, 1), quota.limit.seconds)
 
 
 def try_spend(account: HostingAccount, *, is_urgent: bool) -> bool:
     """Return whether a readiness check may run now within the provider's rate limit, and count it if so."""
-    budget = get_budget(account.provider)
+    budget = get_budget(account)
     # A check that is not urgent must leave part of the budget for those that are.
     reserved_count = 0 if is_urgent else int(URGENT_RESERVE_SHARE * budget.check_count)
     key = f"readiness-budget:{account.organisation_id}:{account.provider}"

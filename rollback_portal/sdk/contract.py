@@ -251,7 +251,7 @@ class Provider(ABC):
     uses_external_id = False  # forms then show the organisation's external ID
     inserts_unsubscribe_link = False  # into HTML emails; if False, subscribers get plain text only
     min_poll_seconds = 0.0  # between routine polls, if the provider's rate limit is tight
-    rate_limit: RateLimit | None = None  # of a hosting provider; readiness checks use at most a fifth of it
+    rate_limit: RateLimit | None = None  # of a hosting provider; background work leaves part of it for rollbacks
     scales_to_zero = False  # a database that is suspended while idle, so synthetic checks can keep it running
 
     def __init_subclass__(cls, **kwargs: object) -> None:

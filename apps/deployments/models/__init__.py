@@ -7,7 +7,14 @@ from apps.deployments.models.environments import Environment, EnvironmentConnect
 from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, Occurrence, Schedule, ScheduleInput, is_valid_zone
 from apps.deployments.models.freezes import Freeze, FreezeOrigin, FreezeQuerySet, FreezeState, FreezeSwitch
 from apps.deployments.models.history import LivePeriod, ProductionAccount
-from apps.deployments.models.host_state import HOST_EVENT_KEY, MAX_HOST_REPORT_AGE, POLL_INTERVAL, UNFIT_KEY, HostState
+from apps.deployments.models.host_state import (
+    HOST_EVENT_KEY,
+    MAX_HOST_REPORT_AGE,
+    POLL_INTERVAL,
+    QUOTA_POLL_KEY,
+    UNFIT_KEY,
+    HostState,
+)
 from apps.deployments.models.images import (
     HAS_MISSING_IMAGE,
     MAX_MISSING_AGE,
@@ -27,6 +34,7 @@ from apps.deployments.models.live_sources import (
 from apps.deployments.models.monitoring import (
     DEFAULT_ERROR_THRESHOLD_PERCENT,
     DEFAULT_INTERVAL_SECONDS,
+    IDLE_INTERVAL,
     MAX_INTERVAL_SECONDS,
     MAX_PATH_LENGTH,
     MAX_PATHS,

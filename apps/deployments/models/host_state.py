@@ -22,6 +22,7 @@ POLL_INTERVAL = timedelta(seconds=10)  # unless the provider's `min_poll_seconds
 MAX_HOST_REPORT_AGE = timedelta(minutes=2)  # a host report this recent overrides all other sources
 UNFIT_KEY = "unfit"
 HOST_EVENT_KEY = "status_event"
+QUOTA_POLL_KEY = "quota_poll_seconds"  # the interval that the account's rate limit allows
 
 
 @dataclass(frozen=True)
@@ -77,7 +78,7 @@ class HostState:
             reported_at=_parse_time(stored.get("at")),
             host_name=stored.get("host", ""),
             query_error=stored.get("problem", ""),
-            min_poll_seconds=stored.get("min_poll_seconds", 0),
+            min_poll_seconds=max(stored.get("min_poll_seconds", 0), stored.get(QUOTA_POLL_KEY, 0)),
             live_reference=stored.get("live", ""),
             live_problem=stored.get("live_problem", ""),
             is_starting=stored.get("is_starting", False),

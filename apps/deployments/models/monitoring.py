@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import timedelta
 
 DEFAULT_INTERVAL_SECONDS = 10
 MIN_INTERVAL_SECONDS = 2
 MAX_INTERVAL_SECONDS = 3600
+IDLE_INTERVAL = timedelta(hours=6)  # between the routine reads of an environment whose checks are not continuous
 DEFAULT_ERROR_THRESHOLD_PERCENT = 1.0
 MAX_WARM_UP_SECONDS = 3600
 MAX_PATHS = 10

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from datetime import timedelta
 from functools import partial
 from uuid import UUID
 
@@ -21,10 +20,10 @@ from apps.releases.tracking import poll_schedule
 from apps.releases.tracking.host import HostReport, fetch_host_report
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.releases.tracking.poll_events import record_targets_change
+from apps.releases.tracking.quota import PROBE_INTERVAL
 from apps.releases.tracking.variable_fingerprints import sync_variables
 
 DUE_FIELD = "next_targets_poll_at"
-PROBE_INTERVAL = timedelta(seconds=260)  # leaves time for readiness to show a deletion within five minutes
 TIMEOUT_SECONDS = 20.0
 FETCH_HOST_REPORT = partial(fetch_host_report, within_seconds=TIMEOUT_SECONDS, refresh=True)
 

@@ -22,6 +22,7 @@ from apps.releases.tracking.pin_approvals import list_pin_requests
 from apps.releases.tracking.pin_sync import get_blocked_deployments
 from apps.releases.tracking.poll_events import record_targets_change
 from apps.releases.tracking.poll_schedule import get_min_interval
+from apps.releases.tracking.quota import load_quota
 from apps.releases.tracking.release_changes import ReleaseCause, find_cause, record_build_live, register_cause_resolver
 from apps.releases.tracking.serving import check_serving
 from apps.releases.tracking.variable_snapshots import diff_snapshots, has_other_configuration

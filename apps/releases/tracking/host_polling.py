@@ -1,6 +1,6 @@
 """Polls hosting providers every few seconds, so that changes made there are detected within 30 seconds.
 
-A provider with a tight rate limit sets `min_poll_seconds`, and is polled less often.
+A provider with a tight rate limit is polled less often; see `quota`.
 """
 
 from __future__ import annotations

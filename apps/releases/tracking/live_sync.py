@@ -18,6 +18,7 @@ from apps.core.clock import is_recent
 from apps.core.task_isolation import NO_LEASE, process_batch, process_each
 from apps.deployments.models import (
     HOST_EVENT_KEY,
+    QUOTA_POLL_KEY,
     SOURCE_HOST,
     SOURCE_PUBLIC_URL,
     UNFIT_KEY,
@@ -455,6 +456,8 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
         "is_starting": live.is_starting,
         RESTORE_POINTS_KEY: asdict(live.restore_points) if live.restore_points else None,
         "min_poll_seconds": report.min_poll_seconds,
+        QUOTA_POLL_KEY: stored_report.get(QUOTA_POLL_KEY),
+        "request_limit": live.request_limit,
         "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},
     }
     set_fields = {key: value for key, value in stored_if_set.items() if value}

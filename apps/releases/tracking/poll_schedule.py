@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import F, Prefetch, Q, QuerySet
+from django.db.models import F, Func, JSONField, Prefetch, Q, QuerySet, Value
 from django.db.models.functions import Now
 
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.core.leases import claim_many
 from apps.core.task_isolation import load_compiled_rows
-from apps.deployments.models import Environment, EnvironmentConnection, prefetch_open_pins
+from apps.deployments.models import QUOTA_POLL_KEY, Environment, EnvironmentConnection, prefetch_open_pins
 from apps.providers.registry import UnknownProviderError, get_provider
 from apps.releases.tracking.host import get_hosting_connection
+from apps.releases.tracking.quota import load_quota
 
 MAX_CONCURRENT_POLLS = 16
 BATCH_SIZE = 200  # environments per round; the rest follow
@@ -28,7 +30,7 @@ def get_due(due_field: str, now: datetime | None = None) -> QuerySet[Environment
 
 
 def claim_due(due_field: str, interval: timedelta) -> list[Environment]:
-    """Claim the environments that are due, and advance their `due_field` by `interval` or the provider's minimum."""
+    """Claim the environments that are due, and advance `due_field` by `interval`, or more to fit the rate limit."""
     claimed_ids = _claim_ids(due_field, interval)
     return load_compiled_rows(_fetch_environments, claimed_ids, lease=interval) if claimed_ids else []
 
@@ -46,14 +48,27 @@ def _claim_ids(due_field: str, interval: timedelta) -> list[UUID]:
 
     The rows are locked only for this short transaction, because rollbacks and approvals lock them too.
     """
-    due = get_due(due_field).only("pk").annotate(provider=F("connections__connection__provider"))
+    due = get_due(due_field).only("organisation").annotate(provider=F("connections__connection__provider"))
     claimed = claim_many(due.order_by(F(due_field).asc(nulls_first=True)), due_field, interval, limit=BATCH_SIZE)
-    providers = {lease.row.pk: vars(lease.row)["provider"] for lease in claimed}
-    for provider in set(providers.values()):
-        if (min_interval := get_min_interval(provider)) > interval:  # respect the provider's rate limit
-            limited_ids = [pk for pk in providers if providers[pk] == provider]
-            Environment.objects.filter(pk__in=limited_ids).update(**{due_field: Now() + min_interval})
-    return list(providers)
+    ids_by_account = defaultdict(list)
+    for lease in claimed:
+        ids_by_account[lease.row.organisation_id, vars(lease.row)["provider"]].append(lease.row.pk)
+    for (organisation_id, provider), environment_ids in ids_by_account.items():
+        environments = Environment.objects.filter(pk__in=environment_ids)
+        limited_interval = max(interval, get_min_interval(provider))
+        if quota := load_quota(organisation_id, provider):
+            limited_interval *= quota.slowdown
+            _store_poll_interval(environments, quota.poll_interval * quota.slowdown)
+        if limited_interval > interval:
+            environments.update(**{due_field: Now() + limited_interval})
+    return [lease.row.pk for lease in claimed]
+
+
+def _store_poll_interval(environments: QuerySet[Environment], interval: timedelta) -> None:
+    """Add the interval to the last report, so that the report counts as current until the next one is overdue."""
+    entry = {QUOTA_POLL_KEY: round(interval.total_seconds())}
+    outdated = environments.filter(host_report__has_key="at").exclude(host_report__contains=entry)
+    outdated.update(host_report=Func("host_report", Value(entry, JSONField()), function="jsonb_concat"))
 
 
 def get_min_interval(provider_slug: str) -> timedelta:

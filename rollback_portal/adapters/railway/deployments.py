@@ -57,8 +57,8 @@ class Service:
     """What a read reveals besides the releases.
 
     `rollback_ids` maps a release to the deployment that Railway can restore it from, and `active_id` is the deployment
-    that serves. `same_build_references` are the other releases with its build. `rollout_seconds` is by release. The
-    request counts are those of the hourly rate limit.
+    that serves. `same_build_references` are the other releases with its build. `rollout_seconds` is by release.
+    `remaining_requests` is what is left of the hourly rate limit.
     """
 
     rollback_ids: Mapping[str, str]
@@ -66,7 +66,6 @@ class Service:
     has_exited: bool
     same_build_references: frozenset[str]
     rollout_seconds: Mapping[str, int]
-    request_limit: int | None
     remaining_requests: int | None
     is_on_free_plan: bool
 
@@ -102,11 +101,11 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
         has_exited=newest_active is not None and _has_exited(newest_active),
         same_build_references=references_with_active_build - active_references,
         rollout_seconds={group[0]["id"]: _get_rollout_seconds(instance, group[0]) for group in groups},
-        request_limit=_parse_count(response.headers.get("x-ratelimit-limit", "")),
         remaining_requests=_parse_count(response.headers.get("x-ratelimit-remaining", "")),
         is_on_free_plan=subscription == "free",
     )
     return HostState(
+        request_limit=_parse_count(response.headers.get("x-ratelimit-limit", "")),
         releases=tuple(_build_release(group, active_ids, retention_hours) for group in reversed(groups)),
         # Railway does not report which deployment gets the requests while two overlap.
         serving=dict.fromkeys(active_references, 100) if len(active_references) == 1 else {},

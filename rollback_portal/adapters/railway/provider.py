@@ -72,8 +72,8 @@ class Railway(HostingProvider[Service]):
     )
     account_settings = ("environment", "service")
     discovery_settings = ("token_type",)
-    min_poll_seconds = 60.0  # the Free plan allows 100 requests an hour
-    rate_limit = RateLimit(requests=1000, seconds=3600, requests_per_poll=1)  # the Hobby plan
+    min_poll_seconds = 60.0
+    rate_limit = RateLimit(requests=1000, seconds=3600, requests_per_poll=1)  # the Hobby plan, until a read reports it
     actions = declare_host_actions(
         usual_seconds=45,
         timeout_seconds=600,
@@ -142,7 +142,7 @@ class Railway(HostingProvider[Service]):
             findings = [
                 replace(finding, message=f"{finding.message} {client.PROJECT_TOKEN_ADVICE}") for finding in findings
             ]
-        limit = state.resource.request_limit
+        limit = state.request_limit
         if limit is not None and limit < MIN_SPARE_REQUESTS:
             message = f"Your Railway plan allows {limit} requests an hour, which may be too few to verify a rollback."
             findings.append(Finding("warning", message, "rate_limit"))

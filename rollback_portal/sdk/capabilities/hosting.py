@@ -151,6 +151,7 @@ class LiveRelease:
     `has_workers` is whether the application has long-running processes that receive no requests, or None if unknown.
     `restore_points` is None unless a runner keeps them for the project.
     `restartable_services` is None unless a runner may start and restart the project's containers.
+    `request_limit` replaces the `requests` of the provider's `rate_limit`, if the host reports the account's own.
 
     A provider that can reuse references also sets `deployments` to all the deployments that it retains, from the same
     read, so that each reference in this report has a known identity.
@@ -175,6 +176,7 @@ class LiveRelease:
     is_switching: bool | None = None
     restore_points: RestorePointReport | None = None
     restartable_services: tuple[RestartableService, ...] | None = None
+    request_limit: int | None = None
 
     @property
     def served_reference(self) -> str:

@@ -75,7 +75,7 @@ def test_every_provider_that_slows_polling_declares_its_rate_limit():
     providers = [provider for provider in list_providers() if provider.min_poll_seconds]
     assert providers
     assert [provider.slug for provider in providers if provider.rate_limit is None] == []
-    assert rate_limits.get_budget("heroku") == Budget(56, 3600)
+    assert rate_limits.get_budget(HostingAccount(OrganisationFactory().pk, "heroku")) == Budget(56, 3600)
 
 
 @pytest.mark.parametrize("status", [429, 503])

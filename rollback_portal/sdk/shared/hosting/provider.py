@@ -149,6 +149,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             problem=state.problem,
             processes=state.processes if state.live else None,
             has_workers=state.has_workers,
+            request_limit=state.request_limit,
         )
         pin = ProductionPin(configured_release, since=None) if is_pinned else None
         return live, pin

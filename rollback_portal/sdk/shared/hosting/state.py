@@ -30,7 +30,7 @@ class HostState(Generic[ResourceT_co]):
     - `is_complete`: the host has no older releases than these.
     - `team_settings`: settings that a switch overwrites and an undo restores. Stored in the plan, so no secrets.
     - `processes`: those of the `live` release, if the host lists them. See `LiveRelease`.
-    - `has_workers`: see `LiveRelease`.
+    - `has_workers` and `request_limit`: see `LiveRelease`.
     """
 
     releases: tuple[HostedDeployment, ...]
@@ -45,6 +45,7 @@ class HostState(Generic[ResourceT_co]):
     team_settings: Mapping[str, str] = field(default_factory=dict)
     processes: tuple[ProcessStatus, ...] | None = None
     has_workers: bool | None = None
+    request_limit: int | None = None
 
     @property
     def shares(self) -> dict[str, float]:
