@@ -13,7 +13,7 @@ from apps.core.clock import database_now
 from apps.core.leases import Lease, process_due
 from apps.core.periodic_tasks import periodic_task
 from apps.deployments import events as deployment_events
-from apps.deployments.models import Environment, VerificationState
+from apps.deployments.models import IDLE_INTERVAL, Environment, VerificationState
 from apps.deployments.services import find_probe_route, lock_environment
 from apps.health.metrics import load_metric_sources, sample_metrics
 from apps.health.models import ReleaseObservation, SampleProblem
@@ -111,7 +111,8 @@ def _retry_if_readable(lease: Lease[ReleaseObservation]) -> None:
     )
     if current.exists() and not _can_read_sources(observation, now):
         waited = now - (observation.finished_at or now)
-        lease.held.update(retry_at=now + min(max(waited / 10, MIN_RETRY_DELAY), MAX_RETRY_DELAY))
+        max_delay = MAX_RETRY_DELAY if observation.live_period.environment.monitoring.is_continuous else IDLE_INTERVAL
+        lease.held.update(retry_at=now + min(max(waited / 10, MIN_RETRY_DELAY), max_delay))
         return
     with transaction.atomic():
         live = lock_environment(observation.live_period.environment).live

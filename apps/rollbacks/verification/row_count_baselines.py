@@ -20,7 +20,7 @@ from django.db import connection, transaction
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models import IDLE_INTERVAL, EnvironmentConnection
 from apps.playbooks.definition import Check, CheckStep, iter_nested_names
 from apps.playbooks.library import list_published
 from apps.providers import registry
@@ -71,6 +71,7 @@ class CountClaim(NamedTuple):
     row: RowCount
     db_connection: Connection
     call: ActionCall
+    interval: timedelta
 
 
 @periodic_task("count production rows", interval_seconds=60)
@@ -139,6 +140,7 @@ def _claim_count(binding: EnvironmentConnection, call: ActionCall) -> CountClaim
     The reservation is a RowCount without a result yet. Other processes see its `next_at` and skip the query.
     """
     query_key = _build_query_key(str(binding.connection_id), call)
+    interval = COUNT_INTERVAL if binding.environment.monitoring.is_continuous else IDLE_INTERVAL
     now = database_now()
     with transaction.atomic():
         with connection.cursor() as cursor:
@@ -151,9 +153,9 @@ def _claim_count(binding: EnvironmentConnection, call: ActionCall) -> CountClaim
             environment_id=binding.environment_id,
             query_key=query_key,
             counted_at=now,
-            next_at=now + COUNT_INTERVAL,
+            next_at=now + interval,
         )
-    return CountClaim(row, binding.connection, call)
+    return CountClaim(row, binding.connection, call, interval)
 
 
 def _count_and_store(claim: CountClaim) -> None:
@@ -164,7 +166,7 @@ def _count_and_store(claim: CountClaim) -> None:
     claimed_at = row.counted_at  # until the result is stored below
     elapsed = now - claimed_at
     row.counts = dict(check_result.counts) or None
-    row.next_at = now + max(COUNT_INTERVAL, COOLDOWN_FACTOR * elapsed)
+    row.next_at = now + max(claim.interval, COOLDOWN_FACTOR * elapsed)
     row.counted_at = now
     row.save(update_fields=["counts", "counted_at", "next_at"])
 

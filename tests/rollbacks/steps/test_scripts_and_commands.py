@@ -14,8 +14,8 @@ from apps.accounts.models import Person
 from apps.checklists.models import Item
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment
-from apps.rollbacks.models import Rollback
+from apps.deployments.models import IDLE_INTERVAL, Deployment, Environment
+from apps.rollbacks.models import Rollback, RowCount
 from apps.rollbacks.verification import row_count_baselines
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -210,6 +210,17 @@ def test_rows_deleted_by_bad_release_count_as_missing(
         assert [item.text for item in Item.objects.filter(checklist__title="Afterwards")] == ["Look around"]
     page = compact_html(sign_in(scenario.rae, force=True).get(f"/rollbacks/{rollback.pk}/"))
     assert '<th scope="col">Before release</th>' in page
+
+
+def test_database_that_scales_to_zero_is_counted_rarely(
+    scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection
+) -> None:
+    attach_connection(scenario, "data", scenario.environment.connections.get(role="database").connection)
+    scenario.publish(ROW_COUNT_PLAYBOOK)
+    Environment.objects.update(probe_settings={"continuous": False})
+    assert row_count_baselines.run_due_counts() == 1
+    row = RowCount.objects.get()
+    assert row.next_at - row.counted_at == IDLE_INTERVAL
 
 
 def test_pre_release_counts_are_read_from_database_history(
