@@ -20,6 +20,7 @@ from apps.databases.models import ExemptionKind
 from apps.deployments.models import Environment
 from apps.deployments.permissions import get_release_visibility, may_manage_services, may_see_releases
 from apps.deployments.views import get_environment_or_404, get_service_or_404, redirect_if_renamed
+from apps.people.sign_in import get_next_url
 from apps.providers.models import Connection
 from apps.readiness import checking, gate_overrides
 from apps.readiness.links import get_readiness_url
@@ -36,14 +37,14 @@ NO_DATABASE_REASON = "Recorded from the readiness check."
 def check_again(request: Request, slug: str, name: str) -> HttpResponse:
     environment = get_environment_or_404(request, slug, name)
     checking.check_now(environment, by=request.person)
-    return redirect(get_readiness_url(environment))
+    return redirect(get_next_url(request, get_readiness_url(environment)))
 
 
 @require_POST
 def override_gate(request: Request, slug: str, name: str) -> HttpResponse:
     environment = get_environment_or_404(request, slug, name)
     gate_overrides.create_override(environment, by=request.person, reason=ReasonForm(request.POST).get_reason())
-    return redirect(get_readiness_url(environment))
+    return redirect(get_next_url(request, get_readiness_url(environment)))
 
 
 @require_POST
@@ -61,7 +62,7 @@ def record_no_database(request: Request, slug: str, name: str) -> HttpResponse:
     result = exemptions.record_exemption(environment, exemption_request, by=request.person)
     if isinstance(result, PendingChange):
         messages.info(request, result.message)
-        return redirect(get_readiness_url(environment))
+        return redirect(get_next_url(request, get_readiness_url(environment)))
     messages.success(request, "Recorded that there is no database. You can revoke this on the schema page.")
     return _check_and_redirect(request, environment)
 
@@ -86,7 +87,7 @@ def _check_and_redirect(request: Request, environment: Environment) -> HttpRespo
         checking.check_now(environment, by=request.person)
     except RateLimitError:
         messages.info(request, "Readiness will be checked again shortly.")
-    return redirect(get_readiness_url(environment))
+    return redirect(get_next_url(request, get_readiness_url(environment)))
 
 
 @require_http_methods(["GET", "POST"])

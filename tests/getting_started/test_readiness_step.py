@@ -60,3 +60,14 @@ def test_unchecked_environment_offers_a_check(admin):
     page = read_page(admin)
     assert "Setup complete" not in page
     assert 'action="/services/shop/production/readiness-checks/"' in page
+    assert '<input type="hidden" name="next" value="/start/">' in page
+
+
+@pytest.mark.parametrize(
+    ("next_url", "expected"), [("/start/", "/start/"), ("https://example.com/", "/services/shop/")]
+)
+def test_check_returns_only_to_a_local_page(admin, monkeypatch, next_url, expected):
+    add_production(admin, "shop")
+    monkeypatch.setattr(evaluation, "evaluate", lambda *args, **kwargs: [])
+    response = sign_in(admin, force=True).post("/services/shop/production/readiness-checks/", {"next": next_url})
+    assert response["Location"].partition("#")[0] == expected
