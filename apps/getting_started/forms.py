@@ -12,6 +12,7 @@ from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Role
 from apps.approvals.rules import list_approver_roles
+from apps.deployments.views import ScaleToZeroField
 from apps.getting_started.account_forms import AccountForm
 from apps.getting_started.discovery import (
     ResourceChoice,
@@ -63,10 +64,7 @@ class TargetImportForm(forms.Form):
     """The environment, and the references of the releases that were checked."""
 
     environment = forms.CharField(required=False)
-    releases = forms.Field(
-        widget=forms.MultipleHiddenInput,
-        error_messages={"required": "Select at least one known-good release. Nothing was changed."},
-    )
+    releases = forms.Field(widget=forms.MultipleHiddenInput, required=False)
 
 
 class ConnectResourceForm(forms.Form):
@@ -106,6 +104,7 @@ class ConnectResourceForm(forms.Form):
         "or a Google service account key. Bind the Role in role.yaml to that identity.",
     )
     resource = forms.CharField(required=False, max_length=2000)  # choices are known only after discovery
+    is_continuous = ScaleToZeroField()
 
     def __init__(
         self,
@@ -137,6 +136,7 @@ class ConnectResourceForm(forms.Form):
         self.runners = runners
         self.needs_runner = selected is not None and selected.requires_runner
         self._add_runner_fields(runners)
+        self.fields["is_continuous"].required = False  # until it is shown, with the resources
 
     def _build_account_forms(
         self, providers: Sequence[Provider], selected: Provider | None, data: Mapping[str, object] | None
@@ -211,6 +211,7 @@ class ConnectResourceForm(forms.Form):
             organisation_id=self.organisation_id,
         )
         self.resources = call_with_form_errors(self, discover) or ()
+        self.fields["is_continuous"].required = self.role == "hosting"
         return self.resources
 
     def get_choice(self) -> ResourceChoice | None:
@@ -221,6 +222,9 @@ class ConnectResourceForm(forms.Form):
         if resource is None:
             if not self.errors:  # a failed discovery has already added its own error
                 self.add_error(None, "Select a resource from the list.")
+            return None
+        if self.fields["is_continuous"].required and self.cleaned_data["is_continuous"] is None:
+            self.add_error(None, self.fields["is_continuous"].error_messages["required"])
             return None
         return ResourceChoice(
             self.selected_provider, self._get_credentials(), self._get_base_url(), resource, self._get_runner()

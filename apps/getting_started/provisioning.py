@@ -10,13 +10,13 @@ from django.utils.text import slugify
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import validation
-from apps.deployments.models import Environment, Service, non_production_filter
+from apps.deployments.models import Environment, MonitoringChange, Service, non_production_filter
 from apps.deployments.services import change_environment, create_environment, create_service
 from apps.getting_started.discovery import ResourceChoice
 from apps.providers.connections import add_connection, run_connection_check
 from apps.providers.models import Connection
 from apps.providers.runners import build_probe_route
-from apps.releases.targets import probe_targets
+from apps.releases.targets import probe_targets, store_earlier_releases
 
 
 @dataclass(frozen=True)
@@ -27,7 +27,9 @@ class ConnectedProduction:
     warnings: list[str]
 
 
-def connect_production(organisation: Organisation, choice: ResourceChoice, *, by: Person) -> ConnectedProduction:
+def connect_production(
+    organisation: Organisation, choice: ResourceChoice, *, by: Person, is_continuous: bool
+) -> ConnectedProduction:
     """Create the service for a hosted resource and sync its releases. Call it outside a transaction.
 
     Raises `ForbiddenError`, `InvalidInputError` or `ApplicationError`, in which case nothing is saved.
@@ -51,9 +53,12 @@ def connect_production(organisation: Organisation, choice: ResourceChoice, *, by
             name="production",
             public_url=url,
             connections={"hosting": connection},
+            monitoring=MonitoringChange(is_continuous=is_continuous),
         )
     run_connection_check(connection, by=by)
-    probe_targets(environment)
+    host_report = probe_targets(environment)
+    if host_report and not host_report.problem:
+        store_earlier_releases(environment, host_report)
     environment.refresh_from_db()
     return ConnectedProduction(environment, warnings)
 

@@ -108,12 +108,12 @@ def create_connection(request: Request) -> HttpResponse:
 
 @require_POST
 def create_targets(request: Request) -> HttpResponse:
-    """Import releases from the hosting provider as known-good rollback targets."""
+    """Import the hosting provider's earlier releases as rollback targets, and mark the selected ones as known good."""
     form = TargetImportForm(request.POST)
     environments = Environment.objects.select_related("service", "live")
     environment = resolve_reference(environments, request, "environment", pk=form["environment"].value() or "")
     references = clean_or_raise(form)["releases"]
-    import_releases(environment, references, by=request.person)
+    import_releases(environment, references, by=request.person, store_others=True)
     return redirect("getting_started:start")
 
 
@@ -182,7 +182,9 @@ def _connect(request: Request, form: ConnectResourceForm, choice: ResourceChoice
     if form.role != "hosting":
         provisioning.connect_for_role(request.organisation, choice, by=request.person, role=form.role)
         return
-    production = provisioning.connect_production(request.organisation, choice, by=request.person)
+    production = provisioning.connect_production(
+        request.organisation, choice, by=request.person, is_continuous=form.cleaned_data["is_continuous"]
+    )
     for warning in production.warnings:
         messages.warning(request, warning)
 

@@ -52,6 +52,7 @@ def test_service_and_environment_can_be_created_by_form(mavericks: Organisation,
             "serving_path": "/api/health",
             "serving_json": "version",
             "connections_hosting": str(hosting.pk),
+            "monitoring_continuous": "True",
         },
     )
 
@@ -60,6 +61,20 @@ def test_service_and_environment_can_be_created_by_form(mavericks: Organisation,
     assert environment.version_endpoint == {"path": "/api/health", "json": "version"}
     assert environment.connections.get().connection == hosting
     assert "Vercel portal" in get_text(admin.get("/services/portal/"))
+
+
+def test_new_environment_form_asks_whether_it_scales_to_zero(production: Environment, admin: Client) -> None:
+    page, values = "/services/portal/environments/new/", {"name": "staging", "kind": "staging"}
+    question = admin.get(page).context["form"]["monitoring_continuous"]
+    assert [choice.data["selected"] for choice in question] == [False, False]
+    assert admin.post(page, values).context["form"].has_error("monitoring_continuous", "required")
+
+    admin.post(page, {**values, "monitoring_continuous": "False"})
+
+    assert {row.name: row.monitoring.is_continuous for row in Environment.objects.all()} == {
+        "production": True,
+        "staging": False,
+    }
 
 
 def test_connection_can_be_added_later_by_form(production: Environment, admin: Client) -> None:
@@ -81,7 +96,7 @@ def test_form_shows_field_errors(mavericks: Organisation, admin: Client, monkeyp
     duplicate_response = admin.post("/services/new/", {"name": "Portal", "slug": "portal", "rto_minutes": 60})
     with socket.create_server(("127.0.0.1", 0)) as server:
         url = f"http://127.0.0.1:{server.getsockname()[1]}"
-        form_data = {"name": "production", "kind": "production", "public_url": url}
+        form_data = {"name": "production", "kind": "production", "public_url": url, "monitoring_continuous": "True"}
         private_url_response = admin.post("/services/portal/environments/new/", form_data)
 
     assert duplicate_response.status_code == 422
@@ -97,7 +112,8 @@ def test_form_excludes_other_tenants_connections(production: Environment, admin:
     foreign = ConnectionFactory(organisation=mallory.organisation, name="Their account")
     page = "/services/portal/environments/new/"
 
-    response = admin.post(page, {"name": "staging", "kind": "staging", "connections_hosting": str(foreign.pk)})
+    values = {"name": "staging", "kind": "staging", "monitoring_continuous": "True"}
+    response = admin.post(page, {**values, "connections_hosting": str(foreign.pk)})
 
     assert "Their account" not in get_text(admin.get(page))
     assert response.status_code == 422

@@ -27,7 +27,7 @@ def admin(monkeypatch):
 def build_form_values(simulators, slug):
     """Return what a user enters for the simulator's account."""
     account, provider = simulators.account(slug), get_provider(slug)
-    values = {"provider": slug, "base_url": simulators.get_url(slug)}
+    values = {"provider": slug, "base_url": simulators.get_url(slug), "is_continuous": "True"}
     if not provider.discovery_settings:
         return {**values, "token": next(iter(account["credentials"].values()))}
     values |= {f"{slug}-settings_{name}": account["settings"].get(name, "") for name in provider.discovery_settings}

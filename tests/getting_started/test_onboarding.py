@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -12,11 +13,13 @@ from django.utils.html import strip_tags
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments.models import Environment
+from apps.getting_started import provisioning
 from apps.getting_started.stages import NEXT_TARGET_TEXT, OnboardingProgress, get_setup_hint
 from apps.people.sign_in import first_administrator
 from apps.providers.models import Connection
 from apps.releases.targets import hosted_releases
 from apps.releases.tracking import host, host_polling
+from apps.rollbacks.planning import TargetPolicy, choose_target
 from rollback_portal.adapters.vercel import projects
 from rollback_portal.simulators import Simulators
 
@@ -39,7 +42,14 @@ def ana(transactional_db: None, client: Client) -> Client:
 def provider_form(provider_simulators: Any) -> dict[str, str]:
     """Form data with a token and the simulated host's URL."""
     token = provider_simulators.account("vercel")["credentials"]["token"]
-    return {"provider": "vercel", "token": token, "base_url": provider_simulators.get_url("vercel")}
+    base_url = provider_simulators.get_url("vercel")
+    return {"provider": "vercel", "token": token, "base_url": base_url, "is_continuous": "True"}
+
+
+@pytest.fixture
+def no_earlier_release(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave the host's earlier releases unstored, as if production had none."""
+    monkeypatch.setattr(provisioning, "store_earlier_releases", lambda environment, host_report: None)
 
 
 def get_missing_step() -> str:
@@ -47,6 +57,7 @@ def get_missing_step() -> str:
     return missing_step.problem if missing_step else ""
 
 
+@pytest.mark.usefixtures("no_earlier_release")
 def test_next_deployment_provides_a_target_without_marks(
     ana: Client, provider_form: dict[str, str], simulators: Simulators
 ) -> None:
@@ -63,6 +74,7 @@ def test_next_deployment_provides_a_target_without_marks(
     assert OnboardingProgress(Person.objects.get(email=ANA)).stage == "people"
 
 
+@pytest.mark.usefixtures("no_earlier_release")
 def test_missing_target_after_a_rollback_is_not_a_setup_problem(
     ana: Client, provider_form: dict[str, str], simulators: Simulators
 ) -> None:
@@ -94,8 +106,7 @@ def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_f
     environment = Environment.objects.get()
     assert (environment.service.slug, str(environment.live)) == ("portal", "v2.31.0")
 
-    # Step 2: mark the earlier releases as known good.
-    assert get_missing_step() == "No earlier release is available as a rollback target yet."
+    # Step 2, which is optional: mark the earlier releases as known good.
     page = ana.get("/start/").content.decode()
     assert "v2.30.4: Fix share link previews" in page
     assert f'value="{environment.live.reference}"' not in page, (
@@ -159,6 +170,50 @@ def test_login_page_reports_unconfigured_installation(transactional_db: None, cl
 def connect_project(browser: Client, provider_form: dict[str, str]) -> Any:
     resource = browser.post("/start/resources/", provider_form).context["host_form"].resources[0]
     return browser.post("/start/connections/", {**provider_form, "resource": resource.key}, follow=True)
+
+
+def list_checked_values(html: str, name: str) -> list[str]:
+    inputs = re.findall(rf'<input[^>]* name="{name}" value="([^"]*)"([^>]*)>', html)
+    assert inputs
+    return [value for value, attributes in inputs if "checked" in attributes]
+
+
+@pytest.mark.core
+def test_earlier_releases_are_targets_for_people_only_until_marked(ana: Client, provider_form: dict[str, str]) -> None:
+    assert list_checked_values(connect_project(ana, provider_form).text, "releases") == []
+    environment = Environment.objects.get()
+    assert list(environment.deployments.values_list("good", flat=True)) == [None] * 6
+    assert str(choose_target(environment, query_host=True).deployment) == "v2.30.4"
+    assert choose_target(environment, policy=TargetPolicy.AUTOMATIC, query_host=True).deployment is None
+
+    ana.post("/start/releases/", {"environment": environment.pk, "releases": ["dpl_4Hc9nWbK"]})
+    assert [row.version for row in environment.deployments.filter(good=True)] == ["v2.30.4"]
+    assert str(choose_target(environment, policy=TargetPolicy.AUTOMATIC, query_host=True).deployment) == "v2.30.4"
+
+
+@pytest.mark.usefixtures("no_earlier_release")
+def test_saving_no_selection_stores_unverified_targets(ana: Client, provider_form: dict[str, str]) -> None:
+    connect_project(ana, provider_form)
+    assert ana.post("/start/releases/", {"environment": Environment.objects.get().pk}).status_code == 302
+    progress = OnboardingProgress(Person.objects.get(email=ANA))
+    assert (progress.has_target, progress.has_eligible_target) == (True, False)
+
+
+@pytest.mark.core
+@pytest.mark.parametrize("is_continuous", [True, False])
+def test_setup_asks_whether_the_site_scales_to_zero(
+    ana: Client, provider_form: dict[str, str], is_continuous: bool
+) -> None:
+    del provider_form["is_continuous"]
+    resources = ana.post("/start/resources/", provider_form, headers={"HX-Request": "true"})
+    assert list_checked_values(resources.text, "is_continuous") == []
+    assert "(optional)" not in resources.text
+    unanswered = connect_project(ana, provider_form)
+    assert (unanswered.status_code, Connection.objects.count()) == (422, 0)
+    assert list_checked_values(unanswered.text, "is_continuous") == []
+
+    connect_project(ana, {**provider_form, "is_continuous": str(is_continuous)})
+    assert Environment.objects.get().monitoring.is_continuous is is_continuous
 
 
 def test_url_that_cannot_be_checked_is_reported(

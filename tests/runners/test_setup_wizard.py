@@ -59,6 +59,7 @@ def test_sole_administrator_reaches_a_first_rollback(
         process = RunnerProcess(tmp_path, site.build_config(), variables)
         try:
             process.start()
+            page.get_by_role("radio", name="No. Check it continuously").check()
             page.get_by_role("button", name="Connect as production").click()
             page.get_by_role("link", name="Choose emergency rule").click()
             page.get_by_role("button", name="Continue").click()
@@ -85,7 +86,8 @@ def test_wizard_preselects_the_only_runner_and_offers_earlier_releases(start_run
     start_runner(CONFIG, admin.organisation)
     browser = sign_in(admin)
     form = browser.get("/start/").context["host_form"]
-    page = browser.post("/start/connections/", {**form.data, "resource": form.resources[0].key}, follow=True)
+    values = {**form.data, "resource": form.resources[0].key, "is_continuous": "True"}
+    page = browser.post("/start/connections/", values, follow=True)
 
     releases = page.context["import_candidates"].releases
     assert [release.reference for release in releases] == ["v1", "v0"]  # v3 is newer than the live release
@@ -100,7 +102,7 @@ def test_wizard_discovers_a_private_endpoint_through_a_runner(
     allowed, _ = start_runner(hosts, admin.organisation)
     other, _ = start_runner(CONFIG, admin.organisation)
     token, browser = provider_simulators.account("vercel")["credentials"]["token"], sign_in(admin)
-    values = {"provider": "vercel", "token": token, "base_url": base_url, "runner": other.pk}
+    values = {"provider": "vercel", "token": token, "base_url": base_url, "runner": other.pk, "is_continuous": "True"}
 
     assert browser.post("/start/resources/", {**values, "network_runner": other.pk}).status_code == 422
     form = browser.post("/start/resources/", {**values, "network_runner": allowed.pk}).context["host_form"]

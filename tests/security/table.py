@@ -363,7 +363,9 @@ DEPLOYMENTS = {
         body={"service": "{service}", "environment": "{environment}", "name": "Next", **FUTURE_PERIOD},
     ),
     "api:delete_window": api_write(REGISTER_DEPLOYMENTS, service=True),
-    "deployments:create_environment": requires(ADMINISTER, body={"name": "staging", "kind": "staging"}),
+    "deployments:create_environment": requires(
+        ADMINISTER, body={"name": "staging", "kind": "staging", "monitoring_continuous": "True"}
+    ),
     "deployments:change_environment": requires(ADMINISTER, body={"name": "production", "kind": "production"}),
     "releases:import_deployments": requires(REGISTER_DEPLOYMENTS, body={"text": "version,date\nv3,2026-01-01"}),
     "releases:create_deployment": requires(REGISTER_DEPLOYMENTS, body={"version": "v3", "reference": "dpl_3"}),

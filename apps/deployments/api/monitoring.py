@@ -26,7 +26,10 @@ PATHS_DESCRIPTION = (
 TEXT_DESCRIPTION = "The text that a response must contain, by path."
 WARM_UP_DESCRIPTION = "How long a new release may take to start before it is judged."
 STATIC_DESCRIPTION = "Whether the site consists of static files, so that responses from a cache count."
-CONTINUOUS_DESCRIPTION = "If false, synthetic checks run only around releases and incidents."
+CONTINUOUS_DESCRIPTION = (
+    "Set it to false if the site or its database scales to zero. Synthetic checks then run only around releases and "
+    "incidents, so they page no one about an outage in between. It is true in a new environment unless specified."
+)
 OUTAGES_DESCRIPTION = "Whether a sustained outage notifies people. Applies to production with continuous checks."
 
 

@@ -24,6 +24,7 @@ from apps.deployments.services.description import (
     list_dependencies,
     parse_dependency,
 )
+from apps.deployments.views.monitoring_forms import ScaleToZeroField
 from apps.deployments.views.trial_forms import TrialSettingsForm
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
@@ -194,6 +195,9 @@ class EnvironmentForm(TrialSettingsForm):
     ) -> None:
         """Add a field for each connection role, such as hosting, that one of the connections can fill."""
         super().__init__(environment, data, initial)
+        if environment is None:
+            self.fields["monitoring_continuous"] = ScaleToZeroField()
+            del self.initial["monitoring_continuous"]
         connections = Connection.objects.active_in(organisation)
         roles_by_connection = {connection.pk: get_provider(connection.provider).roles for connection in connections}
         for role, title in ROLES.items():

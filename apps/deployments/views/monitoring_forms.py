@@ -41,6 +41,29 @@ class HeadersField(forms.CharField):
         return headers
 
 
+class ScaleToZeroField(forms.TypedChoiceField):
+    """Asks whether a new environment scales to zero, with no default. Cleans to `Monitoring.is_continuous`."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            label="Does the site or its database scale to zero when idle?",
+            choices=[
+                (True, "No. Check it continuously. An outage of production pages responders at any time."),
+                (
+                    False,
+                    "Yes. Let it sleep, and check it only around releases and incidents. An outage in between pages "
+                    "no one, unless you add an alert rule.",
+                ),
+            ],
+            coerce=lambda value: value == "True",
+            empty_value=None,
+            widget=forms.RadioSelect({"required": True}),
+            help_text=f"Continuous checks send about {Monitoring().rounds_per_day:,} requests a day, which keeps it "
+            "awake and can use up a free plan. You can change this later.",
+            error_messages={"required": "Select whether the site or its database scales to zero."},
+        )
+
+
 class MonitoringForm(forms.Form):
     """Edits monitoring settings. A field that is omitted, or a number that is empty, keeps its setting."""
 

@@ -23,7 +23,12 @@ from apps.releases.targets.eligibility import (
     select_fault,
 )
 from apps.releases.targets.history import annotate_history, get_history
-from apps.releases.targets.hosted_releases import MARKED_GOOD_REASON, import_releases, list_importable_releases
+from apps.releases.targets.hosted_releases import (
+    MARKED_GOOD_REASON,
+    import_releases,
+    list_importable_releases,
+    store_earlier_releases,
+)
 from apps.releases.targets.identifiers import get_by_identifier, list_unstored_builds, list_unstored_releases
 from apps.releases.targets.image_checks import check_default_target, check_target
 from apps.releases.targets.mismatches import describe_mismatches, store_mismatches

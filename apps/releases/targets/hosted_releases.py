@@ -19,6 +19,7 @@ from apps.deployments.services import get_deployment_names, lock_environment
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_listed
 from apps.releases.tracking.host import HostReport, fetch_host_report
+from apps.releases.tracking.poll_events import record_targets_change
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -108,9 +109,22 @@ def _list_earlier_releases(host_report: HostReport) -> list[HostedDeployment]:
     return earlier_releases
 
 
-def import_releases(environment: Environment, references: Collection[str], *, by: Person) -> list[Deployment]:
+@transaction.atomic
+def store_earlier_releases(environment: Environment, host_report: HostReport) -> None:
+    """Store the releases that precede the live one, unmarked, so that a user can select them as rollback targets."""
+    locked_env = lock_environment(environment)
+    confirm_deployments(locked_env, host_report)
+    for release in _list_usable_releases(host_report)[:MAX_CANDIDATES]:
+        get_or_create_listed(locked_env, release, host_report)
+    record_targets_change(locked_env)
+
+
+def import_releases(
+    environment: Environment, references: Collection[str], *, by: Person, store_others: bool = False
+) -> list[Deployment]:
     """Import these releases and mark them as good. Calls the hosting provider, so use no transaction.
 
+    `store_others` also stores the other earlier releases, without a mark.
     Raises `ForbiddenError`, or `InvalidInputError` for a release that the provider does not list or reports as faulty.
     """
     permissions.may_register(by, environment).raise_if_denied()
@@ -132,6 +146,8 @@ def import_releases(environment: Environment, references: Collection[str], *, by
                 f"{host_report.host} reports a problem with {label}, so it is not known good. Nothing was changed.",
                 field="releases",
             )
+    if store_others:
+        store_earlier_releases(environment, host_report)
     return _store_as_good(environment, releases, host_report, by)
 
 

@@ -30,14 +30,13 @@ def test_kubeconfig_offers_the_helm_release_first_and_is_not_stored(scenario: Sc
     kubeconfig = helm_shop.cluster.kubectl("config", "view", "--minify", "--flatten")
     token = helm_shop.access.credentials["token"]
     place = f"namespace={helm_shop.namespace} workload=helm/shop"
-    form = ConnectResourceForm(
-        "hosting", {"provider": "kubernetes", "kubeconfig": kubeconfig, "token": token, "resource": place}
-    )
+    values = {"provider": "kubernetes", "kubeconfig": kubeconfig, "token": token, "resource": place}
+    form = ConnectResourceForm("hosting", {**values, "is_continuous": "True"})
     assert form.is_valid()
     choice = form.get_choice()
     assert choice, form.errors
     assert [resource.settings["workload"] for resource in form.resources] == ["helm/shop", "deployment/web"]
-    environment = connect_production(scenario.organisation, choice, by=SYSTEM).environment
+    environment = connect_production(scenario.organisation, choice, by=SYSTEM, is_continuous=True).environment
     connection = environment.connections.get().connection
     assert (connection.base_url, connection.check_ok) == (helm_shop.cluster.address, True)
     assert load_config(connection).credentials == {"token": token, "certificate": helm_shop.cluster.authority.strip()}

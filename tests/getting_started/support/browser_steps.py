@@ -34,7 +34,7 @@ def connect_production(page: Page, simulators: Any) -> None:
     page.get_by_label("Access token").first.fill(provider_info["credentials"]["token"])
     page.get_by_role("button", name="Load resources").first.click()
     expect(page.get_by_role("radio", name=re.compile("portal"))).to_be_checked()
+    page.get_by_role("radio", name="No. Check it continuously").check()
     page.get_by_role("button", name="Connect as production").click()
-    page.get_by_role("button", name="Mark as known good").click()
     expect(page.locator("main")).to_contain_text("v2.31.0 is live")
     assert fits_viewport_width(page)
