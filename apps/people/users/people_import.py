@@ -107,7 +107,7 @@ def build_people_parser(context: ImportContext) -> RowParser:
             role_text = ""
         row_roles = []
         for role in _parse_roles(role_text, roles_by_name):
-            if reason := _get_withholding_reason(role, row.cells):
+            if reason := _get_withholding_reason(role, row.cells, roles_by_name):
                 warnings.append(
                     f"“{role.name}” is not assigned, because {reason}. You can assign it on the user's page."
                 )
@@ -168,10 +168,10 @@ def export_people(context: ImportContext) -> Iterator[Mapping[str, str]]:
         }
 
 
-def _get_withholding_reason(role: Role, cells: Cells) -> str:
+def _get_withholding_reason(role: Role, cells: Cells, roles_by_name: Mapping[str, Role]) -> str:
     """Return why assigning the role would give more access than the exported user had, or ""."""
-    sso_names = {_normalise_role_name(name) for name in cells.get("sso_roles", "").split(";")}
-    if sso_names & {_normalise_role_name(role.name), _normalise_role_name(role.slug)}:
+    sso_names = _split_role_names(cells.get("sso_roles", ""), roles_by_name)
+    if any(roles_by_name.get(_normalise_role_name(name)) == role for name in sso_names):
         return "the user had it only while an identity provider assigned it"
     # Only the portal's exports have both columns. Other files name the roles to assign, as an administrator would.
     if "rights" not in cells or "rights_in_places" not in cells:
@@ -252,14 +252,19 @@ def _find_display_name(cells: Cells) -> str:
     return display_name
 
 
-def _parse_roles(text: str, roles_by_name: Mapping[str, Role]) -> list[Role]:
-    """Return the distinct roles in a cell. The whole cell is tried first, since a role name may contain a comma."""
+def _split_role_names(text: str, roles_by_name: Mapping[str, Role]) -> list[str]:
+    """Return the names in a cell. The whole cell is tried first, since a role name may contain a comma."""
     if _normalise_role_name(text) in roles_by_name:
-        return [roles_by_name[_normalise_role_name(text)]]
+        return [text]
     names = []
     for part in re.split(r"[;\n]", text):
         names += [part] if _normalise_role_name(part) in roles_by_name else re.split(r"[,|]", part)
-    names = [name for name in names if name.strip()]
+    return [name for name in names if name.strip()]
+
+
+def _parse_roles(text: str, roles_by_name: Mapping[str, Role]) -> list[Role]:
+    """Return the distinct roles in a cell. Raises ParseError for an unknown one."""
+    names = _split_role_names(text, roles_by_name)
     for name in names:
         if _normalise_role_name(name) not in roles_by_name:
             valid_names = ", ".join(sorted({role.name for role in roles_by_name.values()}))

@@ -18,6 +18,7 @@ from apps.web.bulk_import.calendar_file import parse_calendar
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import apply_import, build_preview
 from apps.web.bulk_import.table import Row, parse_table
+from tests.accounts.factories import RoleFactory
 from tests.html import compact_html
 from tests.support.clients import make_api_client, sign_in
 
@@ -45,6 +46,21 @@ def parse_events(*events: str) -> tuple[Row, ...]:
     """Parse events whose properties are separated by spaces."""
     body = "".join(f"BEGIN:VEVENT UID:1 {event} END:VEVENT " for event in events)
     return parse_calendar(f"BEGIN:VCALENDAR {body}END:VCALENDAR".replace(" ", "\n"), TODAY).rows
+
+
+@pytest.mark.parametrize("separator", ["; ", ", ", "|", "\n"])
+def test_sso_roles_are_split_like_roles(team: Organisation, ada: Person, separator: str) -> None:
+    RoleFactory(organisation=team, slug="leads", name="Founder, Acting")
+    sso_roles = f"Technical Lead{separator}incident-commander"
+    text = (
+        f'email,roles,sso_roles\nann@example.com,"Stakeholder{separator}{sso_roles}","{sso_roles}"\n'
+        'bob@example.com,"Founder; Founder, Acting","Founder, Acting"'
+    )
+    entries = [
+        row.entry for row in build_preview(PEOPLE_IMPORTER, ImportContext(team, ada), text.encode()).rows if row.entry
+    ]
+    assert [[role.slug for role in entry.value.roles] for entry in entries] == [["stakeholder"], ["founder"]]
+    assert [len(entry.warnings) for entry in entries] == [2, 1]
 
 
 def test_directory_exports_skip_inactive_users(team: Organisation, ada: Person) -> None:
