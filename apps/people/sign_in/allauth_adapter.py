@@ -100,7 +100,12 @@ class AccountAdapter(DefaultAccountAdapter):
     @transaction.atomic
     def login(self, request: HttpRequest, user: User) -> None:
         """Start the session and record the sign-in in the audit log."""
+        last_login = user.last_login
         super().login(request, user)
+        has_access = list_active_people(user) or membership.list_invitations(user)
+        if not has_access:  # the next request signs a deactivated user out, so this is no sign-in
+            user.last_login = last_login
+            user.save(update_fields=["last_login"])
         audit.record_sign_in(request, user)
 
     def logout(self, request: HttpRequest) -> None:

@@ -80,3 +80,4 @@ def test_wrong_mfa_code_and_deactivated_sign_in_are_audited(ada: Person, rae: Pe
     assert "two-factor authentication failed" in list_event_texts(ada, "person.sign_in_failed")[0]
     assert "deactivated" in list_event_texts(rae, "person.sign_in_failed")[0]
     assert list_event_texts(rae, "person.signed_in") == []
+    assert list(Person.objects.filter(pk__in=[ada.pk, rae.pk], user__last_login=None)) == [rae]
