@@ -105,8 +105,11 @@ def add_person(
         person.active = False
     _validate_fields(person)
 
-    duplicate_message = f"email: {normalised_email} has already been added to this organisation."
-    if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
+    duplicate_message = f"email: the address {normalised_email} has already been added to this organisation."
+    if existing := Person.objects.filter(organisation=organisation, email=normalised_email).first():
+        if not existing.active and not existing.is_invited:
+            action = "Reinvite user" if existing.membership == Membership.CLOSED else "Reactivate user"
+            duplicate_message += f" Select “{action}” on that user's page."
         raise InvalidInputError(duplicate_message, field="email")
     requested_roles = [_get_role(organisation, slug) for slug in dict.fromkeys(roles)]
     person.user = user or _get_or_create_user(normalised_email, name.strip(), password_hash)

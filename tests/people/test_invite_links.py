@@ -118,6 +118,18 @@ def test_link_for_approver_needs_second_approval(ada: Person) -> None:
     join(copy_path(tor, ada))
 
 
+def test_link_that_was_approved_before_the_role_says_why_it_needs_another_approval(ada: Person) -> None:
+    founder = PersonFactory(organisation=ada.organisation, name="Fay", roles=["founder"])
+    tor = invite(ada, "founder")
+    first = invite_links.copy_link(tor, by=ada)
+    for action in (invite_links.COPY_ACTION, "role.give"):
+        approve(ApprovalRequest.objects.get(control_change__action=action), founder)
+    second = invite_links.copy_link(tor, by=ada)
+    assert isinstance(first, PendingChange)
+    assert isinstance(second, PendingChange)
+    assert second.title == f"{first.title}, whose permissions have changed since the link was approved"
+
+
 def test_approvers_are_told_who_copied_the_link(ada: Person) -> None:
     tor = invite(ada, "founder")  # no one else can approve yet
     join(copy_path(tor, ada))

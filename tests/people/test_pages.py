@@ -114,6 +114,15 @@ def test_invalid_form_is_redisplayed_with_error(ada: Person) -> None:
     assert b"has already been added" in response.content
 
 
+@pytest.mark.parametrize(("membership", "button"), [("closed", "Reinvite user"), ("accepted", "Reactivate user")])
+def test_duplicate_of_an_inactive_user_names_the_remedy(ada: Person, sam: Person, membership: str, button: str) -> None:
+    Person.objects.filter(pk=sam.pk).update(active=False, membership=membership)
+    browser = sign_in(ada)
+    page = browser.post("/people/additions/", {"email": sam.email, "name": "Sam", "roles": []}).text
+    assert f"The address {sam.email} has already been added to this organisation. Select “{button}”" in page
+    assert button in browser.get(f"/people/{sam.pk}/").text
+
+
 def test_assign_and_revoke_role(ada: Person, sam: Person) -> None:
     browser = sign_in(ada)
     browser.post(f"/people/{sam.pk}/roles/", {"role": "founder"})

@@ -201,15 +201,22 @@ def _is_copy_approved(person: Person, by: Person) -> bool:
 def _request_approval(person: Person, by: Person) -> PendingChange | None:
     """Ask a second user to approve giving `by` the person's invite link. Return None if no approval is needed."""
     permissions = get_combined_permissions(person.roles.all())
+    title = f"Give {by.name} the invite link for {person.name} ({person.email})"
+    detail = f"Anyone who has the link can set up this account and act as {person.name}."
+    invitation = _get_link_version(person, is_copied=False)
+    approvals = membership.get_events(person, INVITE_LINK_APPROVED.name)
+    if approvals.filter(actor_id=by.pk, details__invitation__startswith=f"{invitation}:").exists():
+        title += ", whose permissions have changed since the link was approved"
     if list_pending_changes(person):
+        detail += " Approve any pending roles first, because a change of roles cancels this approval."
         # Only sensitive permissions, such as APPROVE, need a second user. Assume that the pending change grants one.
         permissions |= {APPROVE}
     change = SensitiveChange(
         action=COPY_ACTION,
         subject=person,
-        title=f"Give {by.name} the invite link for {person.name} ({person.email})",
-        arguments={"person": str(person.pk), "invitation": _get_link_version(person, is_copied=False)},
+        title=title,
+        arguments={"person": str(person.pk), "invitation": invitation},
         affected_permissions=permissions,
-        detail=f"Anyone who has the link can set up this account and act as {person.name}.",
+        detail=detail,
     )
     return request_second_approval(change, by=by)
