@@ -5,10 +5,12 @@ from __future__ import annotations
 import re
 
 import pytest
+from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks import lifecycle
+from apps.playbooks.models import Playbook
 from apps.status_pages.models import Update
 from apps.status_pages.updates.message_templates import list_templates, render_template
 from apps.timeline.audit_log import SYSTEM
@@ -49,6 +51,12 @@ def test_template_is_rendered_and_marks_missing_values(incident, environment, pu
     )
     assert (started.audience, started.cadence_minutes) == ("internal", 15)
     assert public.text == "We are putting it right ([[rollback.url]])."
+
+
+def test_templates_of_a_retired_playbook_are_not_offered(incident, published):
+    assert list_templates(incident)
+    Playbook.objects.update(retired_at=timezone.now(), retirement_reason="Replaced.")
+    assert list_templates(incident) == []
 
 
 def test_template_fills_incident_and_organisation_placeholders(incident, environment):

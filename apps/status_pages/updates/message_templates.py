@@ -19,8 +19,7 @@ from apps.incidents.causes import get_present_failure, rank_suspects
 from apps.incidents.impact import describe_affected, get_runs_with_duplicates
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, EffectKind, Message, iter_names, predict_kinds, substitute
-from apps.playbooks.library import get_definition, with_definitions
-from apps.playbooks.models import Playbook
+from apps.playbooks.library import get_available, get_definition, with_definitions
 from apps.providers import registry
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.rollbacks.models import Rollback
@@ -126,8 +125,7 @@ def _fill_error_rate(template: MessageTemplate, incident: Incident) -> MessageTe
 
 
 def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
-    playbooks = Playbook.objects.filter(organisation_id=incident.organisation_id, published__isnull=False)
-    for _, definition in with_definitions(playbooks.order_by("slug")):
+    for _, definition in with_definitions(get_available(incident.organisation_id).order_by("slug")):
         if definition.applies_to.includes_service(incident.service.known_slugs):
             yield definition
 
