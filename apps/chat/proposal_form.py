@@ -22,6 +22,7 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
+from apps.playbooks.defaults import label_options
 from apps.playbooks.definition import Definition, Input, InputKind
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Playbook
@@ -93,8 +94,7 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
     selected, definition = playbooks_by_slug.get(values.get("playbook", ""), default_option)
 
     # The selected playbook comes first, so that truncation cannot drop it.
-    options = [(selected.slug, selected.name)]
-    options += [(playbook.slug, playbook.name) for playbook, _definition in playbooks if playbook.slug != selected.slug]
+    options = sorted(label_options(playbooks).items(), key=lambda option: option[0] != selected.slug)
     has_target = selects_target(definition, incident.environment)
     fields = (
         FormField(

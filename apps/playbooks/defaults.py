@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
@@ -41,6 +41,15 @@ class DefaultChange(NamedTuple):
         old, new = (f"“{option.definition.name}”" if option else "none" for option in (self.old, self.new))
         names = join_names([str(environment) for environment in self.environments], limit=MAX_LISTED_ENVIRONMENTS)
         return f"{lead} the default rollback playbook of {names} from {old} to {new}."
+
+
+def label_options(options: Sequence[PlaybookOption]) -> dict[str, str]:
+    """Return each playbook's label by slug: its name, followed by the slug if another option has the same name."""
+    counts = Counter(playbook.name.casefold() for playbook, _ in options)
+    return {
+        playbook.slug: f"{playbook.name} ({playbook.slug})" if counts[playbook.name.casefold()] > 1 else playbook.name
+        for playbook, _ in options
+    }
 
 
 def is_offered(definition: Definition, environment: Environment) -> bool:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from django.db.models import F, QuerySet
+from typing import Any
+
+from django.db.models import Exists, F, OuterRef, QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
@@ -17,6 +19,13 @@ class PlaybookPicker(QuerySetPicker):
     noun = "playbook"
     value_field = "slug"
     name_fields = (("name",), ("slug",))
+
+    def __init__(self, rows: QuerySet[Playbook]) -> None:
+        namesakes = rows.filter(name__iexact=OuterRef("name")).exclude(pk=OuterRef("pk"))
+        super().__init__(rows.annotate(has_namesake=Exists(namesakes)))
+
+    def get_text(self, row: Any) -> str:
+        return f"{row.name} ({row.slug})" if row.has_namesake else str(row)
 
     def order_by_likelihood(self) -> QuerySet[Playbook]:
         return self.rows.order_by(F("last_used_at").desc(nulls_last=True), "name")

@@ -54,8 +54,14 @@ def unlink_playbook(request: Request, slug: str) -> HttpResponse:
 
 @require_POST
 def restore_revision(request: Request, slug: str, number: int) -> HttpResponse:
-    """Copy an earlier revision to a new draft and open it in the editor."""
-    draft = lifecycle.restore(_get_revision(request, slug, number), by=request.person)
+    """Copy an earlier revision to a new draft and open it in the editor. Ask first if that supersedes a draft."""
+    revision = _get_revision(request, slug, number)
+    permissions.may_edit(request.person, revision).raise_if_denied()
+    current_draft = library.find_latest_draft(revision.playbook)
+    if current_draft and request.POST.get("supersedes") != str(current_draft.pk):
+        context = {"playbook": revision.playbook, "revision": revision, "draft": current_draft}
+        return render(request, "playbooks/restore.html", context)
+    draft = lifecycle.restore(revision, by=request.person)
     messages.success(request, f"Revision {number} restored as draft revision {draft.number}. Nothing is published yet.")
     return redirect("playbooks:step", slug, 1)
 

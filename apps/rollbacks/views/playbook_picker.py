@@ -14,7 +14,7 @@ from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Choice, StaticPicker
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
-from apps.playbooks.defaults import PlaybookOption
+from apps.playbooks.defaults import PlaybookOption, label_options
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option, list_available
 from apps.web.pickers import picker_factory, with_search_url
 
@@ -47,5 +47,6 @@ def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:
 
 
 def _build_choices(playbooks: PlaybookOptions) -> StaticPicker:
-    choices = [Choice(playbook.slug, playbook.name, instance=playbook) for playbook, _ in playbooks]
+    labels = label_options(playbooks)
+    choices = [Choice(playbook.slug, labels[playbook.slug], instance=playbook) for playbook, _ in playbooks]
     return StaticPicker("playbook", choices)

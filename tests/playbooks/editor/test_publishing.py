@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from django.urls import reverse
 
 from apps.accounts import grants
 from apps.accounts.models import Grant, Person
@@ -13,9 +14,11 @@ from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle
+from apps.playbooks.defaults import label_options, load_options
 from apps.playbooks.editor.sections import SECTIONS_BY_SLUG
 from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Document, Revision
+from apps.playbooks.pickers import available_playbooks
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.deployments.factories import ServiceFactory
 from tests.editor_pages import EditorPage
@@ -41,6 +44,31 @@ TAB_PATHS = [
 def published(rae: Person) -> Revision:
     draft = lifecycle.create_draft(rae.organisation, by=rae, content=MINIMAL_PLAYBOOK)
     return lifecycle.publish(draft, by=rae, comment="First")
+
+
+def test_restoring_asks_before_it_supersedes_a_draft(published: Revision, rae: Person) -> None:
+    browser, url = sign_in(rae, force=True), reverse("playbooks:restore", args=[published.playbook.slug, 1])
+    assert browser.post(url).status_code == 302  # there is no draft yet
+
+    confirmation = browser.post(url)
+    assert f"draft revision 2</a>, started by {rae.name}" in " ".join(confirmation.text.split())
+    newer_draft = lifecycle.restore(published, by=rae)
+    assert browser.post(url, {"supersedes": confirmation.context["draft"].pk}).context["draft"] == newer_draft
+    assert browser.post(url, {"supersedes": newer_draft.pk}).status_code == 302
+    assert published.playbook.revisions.count() == 4
+
+
+def test_playbooks_with_the_same_name_are_labelled_with_their_slugs(published: Revision, rae: Person) -> None:
+    def list_labels() -> list[str]:
+        labels = list(label_options(load_options(rae)).values())
+        assert sorted(choice.text for choice in available_playbooks(rae, "").suggestions) == sorted(labels)
+        return labels
+
+    name = published.playbook.name
+    assert list_labels() == [name]
+    content = MINIMAL_PLAYBOOK.replace("slug: portal-release-rollback", "slug: second")
+    lifecycle.publish(lifecycle.create_draft(rae.organisation, by=rae, content=content), by=rae, comment="First")
+    assert list_labels() == [f"{name} (portal-release-rollback)", f"{name} (second)"]
 
 
 @pytest.mark.parametrize("path", ["draft/", "draft/steps/1/", "draft/sections/about/", "draft/sections/checklists/"])
