@@ -51,6 +51,18 @@
     return { base: base?.value, pageUrl: base?.dataset.url, problems };
   }
 
+  // The summary of the errors sticks to the bottom of the window, where it can cover the field that it is about.
+  function uncoverInvalidField() {
+    const summary = document.getElementById("save-problems")?.getBoundingClientRect();
+    const field = [...form.querySelectorAll("[aria-invalid]")].find((invalid) => {
+      const { top, bottom, height } = invalid.getBoundingClientRect();
+      return summary && bottom > summary.top && top < summary.bottom && height < summary.top;
+    });
+    if (!field) return;
+    field.style.scrollMarginBottom = `${innerHeight - summary.top}px`;
+    field.scrollIntoView({ block: "nearest" });
+  }
+
   async function sendInput() {
     while (unanswered || isDirty) {
       if (!unanswered) [unanswered, isDirty] = [getEntries(), false];
@@ -63,10 +75,12 @@
       }
       store();
       const shown = document.getElementById("save-problems");
-      if (!shown.isEqualNode(problems)) shown.replaceWith(problems);
+      const hasChanged = !shown.isEqualNode(problems);
+      if (hasChanged) shown.replaceWith(problems);
       for (const field of form.querySelectorAll("[aria-invalid]")) field.removeAttribute("aria-invalid");
       for (const error of form.querySelectorAll(".field-error")) error.remove();
       for (const link of problems.querySelectorAll("a[href^='#']")) document.getElementById(link.hash.slice(1))?.setAttribute("aria-invalid", "true");
+      if (hasChanged) uncoverInvalidField();
       if (isRefused) showState(create("a", { className: "text-danger", href: "#save-problems", textContent: "Not saved" }));
       else showState(isDirty ? "Saving…" : "Saved");
       form.dispatchEvent(new Event(isRefused ? "autosave:refused" : "autosave:saved", { bubbles: true }));
@@ -137,6 +151,7 @@
       else offerRestore(key, stored);
     }
     isRefused = Boolean(document.querySelector("#save-problems [role=alert]"));
+    if (isRefused) uncoverInvalidField();
     store();
     if (!isRefused && !isExplicit) showState("Saves as you type");
 
