@@ -152,6 +152,7 @@ class LiveRelease:
     `health_path` is the path that the host's own HTTP health check requests, or "" if none is known.
     `restore_points` is None unless a runner keeps them for the project.
     `restartable_services` is None unless a runner may start and restart the project's containers.
+    `request_limit` replaces the `requests` of the provider's `rate_limit`, if the host reports the account's own.
 
     A provider that can reuse references also sets `deployments` to all the deployments that it retains, from the same
     read, so that each reference in this report has a known identity.
@@ -177,6 +178,7 @@ class LiveRelease:
     restore_points: RestorePointReport | None = None
     restartable_services: tuple[RestartableService, ...] | None = None
     health_path: str = ""
+    request_limit: int | None = None
 
     @property
     def served_reference(self) -> str:

@@ -150,6 +150,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             processes=state.processes if state.live else None,
             has_workers=state.has_workers,
             health_path=state.health_path,
+            request_limit=state.request_limit,
         )
         pin = ProductionPin(configured_release, since=None) if is_pinned else None
         return live, pin

@@ -30,7 +30,7 @@ class HostState(Generic[ResourceT_co]):
     - `is_complete`: the host has no older releases than these.
     - `team_settings`: settings that a switch overwrites and an undo restores. Stored in the plan, so no secrets.
     - `processes`: those of the `live` release, if the host lists them. See `LiveRelease`.
-    - `has_workers` and `health_path`: see `LiveRelease`.
+    - `has_workers`, `health_path` and `request_limit`: see `LiveRelease`.
     """
 
     releases: tuple[HostedDeployment, ...]
@@ -46,6 +46,7 @@ class HostState(Generic[ResourceT_co]):
     processes: tuple[ProcessStatus, ...] | None = None
     has_workers: bool | None = None
     health_path: str = ""
+    request_limit: int | None = None
 
     @property
     def shares(self) -> dict[str, float]:
