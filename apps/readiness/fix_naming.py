@@ -59,7 +59,7 @@ def name_fix(
 
 def _list_references(block: FixBlock) -> list[str]:
     """A member of a coordinated rollback can also be named by its group."""
-    run = Rollback.objects.select_related("group").filter(pk=block.run_id).first()
+    run = Rollback.objects.select_related("group").filter(pk=block.run_id).first() if block.run_id else None
     return [block.reference, run.group_or_self.reference] if run else [block.reference]
 
 

@@ -66,12 +66,12 @@ def end_fix_blocks(environment: Environment, blocks: Sequence[FixBlock], *, by: 
         return
     _store(environment, [block for block in _read(environment) if block not in blocks])
     for block in blocks:
-        survivors = Incident.objects.filter(pk=block.incident_id).values_list(Coalesce("merged_into", "pk"), flat=True)
+        incidents = Incident.objects.filter(pk=block.incident_id) if block.incident_id else Incident.objects.none()
         record_event(
             events.FIX_BLOCK_LIFTED,
             environment,
             by=by,
-            incident=survivors.first(),
+            incident=incidents.values_list(Coalesce("merged_into", "pk"), flat=True).first(),
             rollback=block.reference,
             reason=reason,
             **get_environment_names(environment),

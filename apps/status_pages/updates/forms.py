@@ -321,7 +321,8 @@ class ResolutionForm(ResolveForm):
         )
         loss = data_loss.draft_data_loss_update(incident) if may_suggest_loss else ""
         text = get_resolution_text(incident) if informed_audience else ""
-        self.initial |= {
+        self.initial = {
+            **self.initial,
             "text": text,
             "draft_text": text,
             "data_loss_notice": loss,
