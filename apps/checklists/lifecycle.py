@@ -240,6 +240,19 @@ def close_automatically(items: QuerySet[Item], *, reason: str, occurred_at: date
             )
 
 
+@transaction.atomic
+def reopen_automatically(items: QuerySet[Item], *, reason: str) -> None:
+    """Reopen the items that the portal completed. A result that a user set is kept."""
+    items = items.filter(state=DONE).exclude(closing_reason="").select_related("checklist")
+    for item in items.select_for_update(of=("self",)).order_by("pk"):
+        if item.is_closed_externally:
+            apply_result(item, UNDONE)
+            item.closing_reason = ""
+            item.save(update_fields=["state", "closing_reason"])
+            details = {"text": item.text, "note": f" – {reason}", "evidence": "", "checklist": item.checklist.title}
+            record_event(events.ITEM_REOPENED, item, by=SYSTEM, incident=item.checklist.incident_id, **details)
+
+
 def _is_open_since(item: Item, since: datetime | None) -> bool:
     """Return whether the item is open and no one has set its result since then, or ever if the time is unknown."""
     completions = item.completions.filter(at__gte=since) if since else item.completions.all()

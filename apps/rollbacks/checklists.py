@@ -24,6 +24,7 @@ from apps.playbooks.models import Playbook
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import FINAL_STATES, StepKind, StepState
+from apps.rollbacks.undone_steps import list_compensated_names
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
@@ -106,6 +107,7 @@ def _get_verified_steps(run_id: UUID) -> dict[str, Step]:
     """Return the actions and checks that passed conclusively, by name. Steps that share a name must all have passed."""
     steps = Step.objects.filter(rollback_id=run_id, kind__in=(StepKind.CHECK, StepKind.ACTION)).order_by("position")
     unverified_names = {step.name for step in steps if step.state != StepState.SUCCEEDED or not step.is_conclusive}
+    unverified_names |= list_compensated_names(run_id)
     return {step.name: step for step in steps if step.name not in unverified_names}
 
 

@@ -20,6 +20,7 @@ from apps.rollbacks import (
     lifecycle,
     paused_runs,
     step_requests,
+    undone_steps,
     wake,
 )
 from apps.rollbacks.advice import last_dry_run

@@ -150,7 +150,7 @@ DESCRIPTIONS: Mapping[str, Mapping[str, str]] = {
         "role": "The role that the task is assigned to.",
         "due_minutes": "Due time, relative to the end of the run.",
         "due_business_days": "Due date, relative to the end of the run.",
-        "verified_by": "Name of a step. If that step succeeds, no one has to complete the item.",
+        "verified_by": "Name of a step. If that step succeeds, no one has to complete the item. An undo reopens it.",
     },
 }
 

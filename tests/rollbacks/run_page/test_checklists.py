@@ -9,15 +9,19 @@ from apps.checklists.lifecycle import set_item_result
 from apps.checklists.models import Item, ItemKind
 from apps.playbooks.lifecycle.upkeep import confirm
 from apps.rollbacks import checklists, lifecycle
+from apps.rollbacks.proposals.undo import prepare_undo, propose_undo
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.fleet import BOTH_APPROVERS
+from tests.rollbacks.support.outcomes import DOWN, HEALTHY, assess_at, store_rounds
 from tests.rollbacks.support.team_of_one import make_team_of_one
+from tests.rollbacks.support.undo import COMPENSATING_PLAYBOOK
 from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.core
 
+SWITCH = "Put the previous version back"
 CHECKLISTS = """
 owner: Founder
 checklists:
@@ -53,6 +57,46 @@ def test_checklists_with_the_same_title_are_completed_through_a_run(scenario):
     confirm(run.revision.playbook, by=PersonFactory(organisation=run.organisation, roles=["reliability-partner"]))
     consume_events()
     assert set(Item.objects.filter(state="open").values_list("text", flat=True)) == {"Watch", "Tidy", "Report"}
+
+
+def build_verified_checklist(when, **steps_by_text):
+    items = ", ".join(f"{{text: {text}, verified_by: {step}}}" for text, step in steps_by_text.items())
+    return f"  - {{title: {when}, when: {when}, items: [{items}]}}\n"
+
+
+@pytest.mark.parametrize("is_consumed_late", [False, True])
+def test_compensation_reopens_only_what_the_portal_completed(scenario, is_consumed_late):
+    playbook = COMPENSATING_PLAYBOOK + "checklists:\n" + build_verified_checklist("during", Live=SWITCH, Seen=SWITCH)
+    run = scenario.run_first_step(scenario.approve(scenario.propose(playbook)))
+    if not is_consumed_late:
+        consume_events()
+        assert Item.objects.get(text="Live").state == "done"
+    set_item_result(Item.objects.get(text="Seen"), by=scenario.rae, result="done")
+    assert scenario.run(run).steps.get(position=1).compensated
+    consume_events()
+    assert dict(Item.objects.filter(kind=ItemKind.STEP).values_list("text", "state")) == {
+        "Live": "open",
+        "Seen": "done",
+    }
+    assert sign_in(scenario.rae).get(run.incident.get_absolute_url()).status_code == 200
+
+
+def test_undo_reopens_the_items_of_the_switch_and_of_later_checks(scenario):
+    playbook = ONLY_HOSTING + (
+        "  - {name: Purge, use: cache.delete_prefix, with: {prefix: 'share:'}}\n"
+        "  - {name: Probe, check: {path: /api/health, status: 200, within_seconds: 60}}\n"
+        "checklists:\n" + build_verified_checklist("during", Live=SWITCH, Purged="Purge", Healthy="Probe")
+    )
+    run = scenario.run(scenario.approve(scenario.propose(playbook)))
+    consume_events()
+    items = Item.objects.filter(checklist__rollback_id=run.pk, kind=ItemKind.STEP, state="done")
+    assert items.count() == 3
+    store_rounds(run, -120, 0, HEALTHY)
+    store_rounds(run, 20, 400, DOWN)
+    run = assess_at(run, 400)
+    assert scenario.run(scenario.approve(propose_undo(run, prepare_undo(run, by=scenario.rae)))).state == "succeeded"
+    consume_events()
+    assert [item.text for item in items] == ["Purged"]
 
 
 def test_withdrawn_proposal_leaves_no_open_items(scenario):
