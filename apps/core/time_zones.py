@@ -1,5 +1,6 @@
 """Time zone names, read from disk once per process."""
 
+from datetime import datetime
 from functools import cache
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -13,6 +14,12 @@ def get_zone_names() -> frozenset[str]:
 def find_zone(name: str) -> ZoneInfo | None:
     """Return the zone with this IANA name, if any. "localtime" is excluded because it differs between machines."""
     return ZoneInfo(name) if name in get_zone_names() and name != "localtime" else None
+
+
+def format_zone_name(local_time: datetime) -> str:
+    """Return the abbreviation of the time's zone, such as `AEST`, or `UTC+04` if it has none."""
+    name = f"{local_time:%Z}"
+    return f"UTC{name}" if name[:1] in "+-" else name
 
 
 def list_selectable_zones() -> list[str]:

@@ -4,6 +4,8 @@
   const pageZone = document.documentElement.dataset.zone;
   const COOKIE_SECONDS = 365 * 86400;
   const ZONED_TIMES = "main relative-time:is([data-style=time], [data-style=both])";
+  const UNZONED_TIMES = "main :is(relative-time:is([data-style=short], [data-style=seconds]), tspan[data-at])";
+  const fallbackLabel = document.querySelector(".page-zone");
   const isVisible = (element) => element.checkVisibility?.() ?? true;
 
   function renderTimes() {
@@ -13,7 +15,10 @@
 
     // On a page without a label, the first time names the zone. A dialog covers the page, so its times always do.
     const times = [...document.querySelectorAll(ZONED_TIMES)];
-    const first = labels.some(isVisible) ? null : (times.find(isVisible) ?? times[0]);
+    const hasLabel = labels.some((label) => !fallbackLabel?.contains(label) && isVisible(label));
+    const first = hasLabel ? null : (times.find(isVisible) ?? times[0]);
+    const needsFallback = !hasLabel && !times.some(isVisible) && document.querySelector(UNZONED_TIMES);
+    if (fallbackLabel) fallbackLabel.hidden = !needsFallback;
     for (const time of times) {
       time.namesZone = time === first || Boolean(time.closest("dialog"));
       time.render();

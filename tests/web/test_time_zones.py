@@ -77,6 +77,8 @@ def test_pages_follow_the_browser_and_name_the_zone_once(browser, base_url, scen
     page.goto(scenario.incident.get_absolute_url())
     expect(page.locator("html")).to_have_attribute("data-page-live", "live")
     assert page.get_by_role("main").inner_text().count("JST") == 1
+    page.goto(scenario.propose().get_absolute_url())
+    expect(page.get_by_role("main")).to_contain_text("JST", use_inner_text=True)
 
     environment = scenario.incident.environment
     url = reverse("releases:create_deployment", args=[environment.service.slug, environment.name])

@@ -6,6 +6,7 @@ from django.utils import timezone
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from apps.core.time_zones import format_zone_name
 from apps.portal.templatetags import formatting
 
 
@@ -15,9 +16,8 @@ def format_iso(timestamp: datetime) -> str:
 
 
 def get_zone_name(timestamp: datetime) -> str:
-    """Return the time zone's abbreviation, such as `AEST`, or `UTC+04` if it has none."""
-    name = timezone.localtime(timestamp).strftime("%Z")
-    return f"UTC{name}" if name[:1] in "+-" else name
+    """Return the name that the active time zone has at that time."""
+    return format_zone_name(timezone.localtime(timestamp))
 
 
 def format_zone(timestamp: datetime) -> str:

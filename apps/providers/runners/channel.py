@@ -198,7 +198,7 @@ class DatabaseChannel:
                 continue
             ends_at = started_at + timedelta(seconds=timeout_seconds)
             if ends_at > now:
-                return f"An earlier job for “{job.target}” may still be running, until {ends_at:%H:%M:%S} UTC."
+                return f"An earlier job for “{job.target}” may still be running, until {ends_at:%-d %b, %H:%M:%S} UTC."
         return ""
 
 

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, tzinfo
 
+from apps.core.time_zones import format_zone_name
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment, RunPurpose
 from apps.playbooks.definition import (
     ActionStep,
@@ -227,10 +228,7 @@ def _build_data_change(operation: Operation, steps: Steps, zone: tzinfo) -> Effe
 def format_moment(moment: datetime, zone: tzinfo) -> str:
     """Format a time with its zone: "1 Mar 2026, 09:00 AEDT"."""
     local_time = moment.astimezone(zone)
-    zone_name = f"{local_time:%Z}"
-    if not zone_name or zone_name.startswith(("+", "-")):  # a zone without an abbreviation is an offset
-        zone_name = f"UTC{zone_name}"
-    return f"{local_time.day} {local_time:%b %Y, %H:%M} {zone_name}"
+    return f"{local_time.day} {local_time:%b %Y, %H:%M} {format_zone_name(local_time)}"
 
 
 def _list_variables(steps: Steps, target: DeploymentRef | None) -> tuple[EffectItem, ...]:

@@ -67,7 +67,9 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
         if check_result.value is None or overlap_minutes <= 0:
             return check_result
         window_minutes = _shorten_window(check_result, window_minutes, overlap_minutes)
-    return unknown_result(f"Not enough data yet. Only measurements after the change at {since:%H:%M} UTC are used.")
+    return unknown_result(
+        f"Not enough data yet. Only measurements after the change on {since:%-d %b at %H:%M} UTC are used."
+    )
 
 
 def _get_min_window(planned_step: PlannedStep) -> float:

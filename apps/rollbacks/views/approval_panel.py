@@ -176,5 +176,5 @@ def list_dependent_risks(service_names: Sequence[str]) -> list[Risk]:
 
 
 def _build_rto_risk(deadline: datetime) -> Risk:
-    text = f"The run is expected to finish after the RTO expires at {timezone.localtime(deadline):%H:%M}."
+    text = f"The run is expected to finish after the RTO expires at {timezone.localtime(deadline):%H:%M %Z}."
     return Risk(RiskRank.WARNING, text, code="rto")

@@ -148,7 +148,7 @@ def record_overdue(incident: Incident) -> bool:
     )
     if overdue_events.exists():
         return False
-    due_text = f"{locked_incident.next_update_at:%H:%M} UTC"
+    due_text = f"{locked_incident.next_update_at:%-d %b, %H:%M} UTC"
     record_event(events.UPDATE_OVERDUE, locked_incident, by=SYSTEM, incident=locked_incident, promised=due_text)
     return True
 

@@ -60,6 +60,6 @@ def check_health(access: ConnectionConfig) -> CheckResult:
             return CheckResult.from_message(False, f"Functions are not running. {state.describe()}")
     message = (
         f"Convex responded in {response.seconds * 1000:.0f} ms. Latest data timestamp: "
-        f"{client.from_nanoseconds(timestamp_ns):%H:%M:%S} UTC."
+        f"{client.from_nanoseconds(timestamp_ns):%Y-%m-%d %H:%M:%S} UTC."
     )
     return CheckResult.from_message(True, message)
