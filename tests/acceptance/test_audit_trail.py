@@ -27,6 +27,7 @@ ROLLBACK_LOG_COLUMNS = [
     "data_loss",
     "deployed_by",
     "approved_by",
+    "request_reason",
 ]
 
 

@@ -15,7 +15,7 @@ from apps.incidents.models import Incident
 from apps.metrics.delivery import build_delivery_metrics
 from apps.metrics.selection import Selection
 from apps.releases.tracking.live_release import mark_rolled_back
-from apps.rollbacks.api.log import get_log_queryset, serialize_log_row
+from apps.rollbacks.api.log import get_log_queryset, serialize_log_rows
 from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
@@ -79,7 +79,7 @@ def test_run_without_a_release_switch_is_not_a_failure(regions, history, operati
     previous, target = (regions[0].deployments.get(version=version) for version in ("v3", "v2"))
     Rollback.objects.filter(pk=run.pk).update(previous=previous, target=target)
     assert measure(regions[0]) == (0.5, 0, None)
-    assert serialize_log_row(get_log_queryset(Rollback.objects.all()).get()).method != "Past (succeeded)"
+    assert serialize_log_rows(get_log_queryset(Rollback.objects.all()))[0].method != "Past (succeeded)"
 
     mark_rolled_back(previous, target, by="someone in Vercel")
     assert measure(regions[0])[1] == 50

@@ -111,9 +111,9 @@ def iter_rollback_files(rollback: Rollback) -> Iterator[BundleFile]:
 
 def _list_approval_requests(rollback: Rollback) -> list[ApprovalRequest]:
     """Return the approval requests for the rollback's start and for its individual steps."""
-    step_request_ids = rollback.steps.exclude(approval_request=None).values("approval_request")
+    step_ids = [str(pk) for pk in rollback.steps.values_list("pk", flat=True)]
     queryset = ApprovalRequest.objects.filter(organisation=rollback.organisation_id)
-    matches = queryset.filter(pk=rollback.approval_request_id) | queryset.filter(pk__in=step_request_ids)
+    matches = queryset.filter(pk=rollback.approval_request_id) | queryset.filter(subject_id__in=step_ids)
     return list(matches.select_related("requester").order_by("requested_at"))
 
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
@@ -15,6 +14,7 @@ from apps.approvals.events import RULE_CHANGED, RULE_RETIRED, RuleDetails
 from apps.approvals.models import Vote
 from apps.metrics.selection import Selection
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import list_first_votes, load_approvals
 from apps.timeline.models import Event
 
 BUILT_IN_AUTHOR = "Rollback Portal"
@@ -110,25 +110,11 @@ def select_rollbacks(selection: Selection) -> QuerySet[Rollback]:
 
 
 def build_changes(organisation: Organisation, rollbacks: Iterable[Rollback]) -> list[Change]:
-    """Return a `Change` for each rollback. One query for the rules and one for the votes in total."""
-    # The votes for a pre-approved rollback were cast on its pre-approval.
-    request_ids = {
-        rollback: rollback.approval_request.pre_approval_id or rollback.approval_request_id for rollback in rollbacks
-    }
+    """Return a `Change` for each rollback, with a fixed number of queries."""
+    runs = list(rollbacks)
     rule_events = _list_rule_events(organisation)
-    votes = _get_approving_votes(request_ids.values())
-    return [
-        _build_change(rollback, tuple(votes[request_id]), rule_events) for rollback, request_id in request_ids.items()
-    ]
-
-
-def _get_approving_votes(request_ids: Iterable[UUID]) -> Mapping[UUID, Sequence[Vote]]:
-    """Return the approving votes by approval request id, in the order they were cast."""
-    votes = Vote.objects.filter(approval_request__in=list(request_ids), decision="approve").select_related("person")
-    votes_by_request: dict[UUID, list[Vote]] = defaultdict(list)
-    for vote in votes.only("approval_request", "role", "cast_at", "person__name").order_by("cast_at"):
-        votes_by_request[vote.approval_request_id].append(vote)
-    return votes_by_request
+    approvals = load_approvals(runs)
+    return [_build_change(run, tuple(list_first_votes(approvals[run.pk])), rule_events) for run in runs]
 
 
 def _build_change(rollback: Rollback, votes: tuple[Vote, ...], rule_events: Sequence[Event]) -> Change:

@@ -2,31 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import batched
 from typing import Any
 
-from django.contrib.postgres.expressions import ArraySubquery
-from django.db.models import Case, OuterRef, Prefetch, QuerySet, Value, When
+from django.db.models import Prefetch, QuerySet, Value
 from django.http import HttpResponse
 from pydantic import Field
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, parse_visibility_key
-from apps.approvals.models import Vote
+from apps.approvals.requests import join_request_reasons
 from apps.deployments.models import PURPOSE_FIELDS
 from apps.incidents.page import get_label
 from apps.rollbacks.models import Plan, Rollback, RollbackQuerySet
+from apps.rollbacks.outcomes.approvals import list_first_votes, load_approvals
 from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.progress.forecast import get_duration
 from apps.web.rest_api import ResponseSchema, csv_response
 
+BATCH_SIZE = 1000
 LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
     "incident__number", "incident__title", "incident__service", "incident__environment", "requester__name",
     "approval_request__organisation", "approval_request__title", "approval_request__losses",
-    "approval_request__is_automatic",
+    "approval_request__is_automatic", "approval_request__pre_approval", "approval_request__request_reason",
     "effects", "stored_outcome", "plan", "environment__service__name", "organisation__time_zone", *PURPOSE_FIELDS,
     "group__number", "group__state", "group__approved_at", "group__finished_at", "group__joint_approval__title",
 )  # fmt: skip
@@ -42,15 +44,17 @@ class RollbackLogRow(ResponseSchema):
     duration: str = Field(description="Seconds from approval to end, or empty.")
     data_loss: str
     deployed_by: str = Field(description="The requester's name.")
-    approved_by: str
+    approved_by: str = Field(description="Everyone who approved or pre-approved its start, or approved a step.")
+    request_reason: str = Field(description="The requester's reason, or empty.")
 
 
 def get_log_queryset(rollbacks: RollbackQuerySet, visibility: Visibility = FULL_VISIBILITY) -> QuerySet[Rollback]:
-    """Return the approved rollbacks with the data that `serialize_log_row` needs.
+    """Return the approved rollbacks with the data that `serialize_log_rows` needs.
 
+    Pass only those whose internal details the viewer may see, because a row has the requester's reason.
     A rollback of several environments (a group) appears once, with its parts in `group.log_members`.
     """
-    # `serialize_log_row` receives only the row, so attach what the viewer may see, for redacting incident titles.
+    # `serialize_log_rows` receives only the rows, so attach what the viewer may see, for redacting incident titles.
     approved = rollbacks.filter(approved_at__isnull=False).annotate(viewer_key=Value(visibility.key))
     members = _with_log_data(approved).order_by("group_stage", "number")
     return _with_log_data(approved.first_per_group()).prefetch_related(
@@ -59,23 +63,27 @@ def get_log_queryset(rollbacks: RollbackQuerySet, visibility: Visibility = FULL_
 
 
 def _with_log_data(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Load the fields of a log row, and annotate each run with the names of its `approvers`."""
     rollbacks = rollbacks.only(*LOG_FIELDS).select_related(
         "service", "environment__service", "incident", "requester", "approval_request", "group__joint_approval"
     )
     unstored_plans = Plan.objects.filter(pk__in=Rollback.objects.filter(effects__isnull=True).values("plan"))
     rollbacks = rollbacks.select_related("organisation").prefetch_related(Prefetch("plan", unstored_plans))
-    # The votes are on the pre-approval request if there is one, and otherwise on the run's own request.
-    # Use Case, because with Coalesce (not leakproof) row-level security would stop Postgres from using an index.
-    deciding_request = Case(
-        When(approval_request__pre_approval=None, then="approval_request"), default="approval_request__pre_approval"
-    )
-    rollbacks = rollbacks.alias(deciding_request=deciding_request)
-    votes = Vote.objects.filter(approval_request=OuterRef("deciding_request"), decision="approve").order_by("cast_at")
-    return prefetch_loss_data(rollbacks).annotate(approvers=ArraySubquery(votes.values("person__name")))
+    return prefetch_loss_data(rollbacks)
 
 
-def serialize_log_row(rollback: Any) -> RollbackLogRow:
+def serialize_log_rows(rollbacks: Sequence[Any]) -> list[RollbackLogRow]:
+    """Return the log rows of rollbacks from `get_log_queryset`."""
+    runs_by_row = [rollback.group.log_members if rollback.group else [rollback] for rollback in rollbacks]
+    approvals = load_approvals([run for runs in runs_by_row for run in runs])
+    rows = [_serialize_log_row(rollback) for rollback in rollbacks]
+    for row, runs in zip(rows, runs_by_row, strict=True):
+        votes = list_first_votes(approval for run in runs for approval in approvals[run.pk])
+        row.approved_by = ", ".join(vote.person.name for vote in votes)
+        row.request_reason = join_request_reasons([run.approval_request for run in runs])
+    return rows
+
+
+def _serialize_log_row(rollback: Any) -> RollbackLogRow:
     """Return the log row of a rollback, or one combined row if it is part of a group that ran together."""
     row = _serialize_run_row(rollback)
     group = rollback.group
@@ -84,7 +92,6 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
 
     environments = []
     losses = []
-    approver_names = []
     for member in group.log_members:
         member_row = _serialize_run_row(member)
         if member.finished_at and member.state != group.state:  # it ended differently from the group
@@ -93,13 +100,11 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
             environments.append(member_row.environment)
         if member.approval_request.losses:
             losses.append(f"{member_row.environment}: {member_row.data_loss}")
-        approver_names.extend(member.approvers)
 
     row.environment = ", ".join(environments)
     row.method = f"{group.reference} {group.title} ({group.get_state_display().lower()})"
     if losses:
         row.data_loss = _join_losses(losses)
-    row.approved_by = ", ".join(dict.fromkeys(approver_names))  # each name once
     return row
 
 
@@ -131,14 +136,16 @@ def _serialize_run_row(rollback: Any) -> RollbackLogRow:
         duration=str(round(seconds)) if seconds >= 0 else "",
         data_loss=data_loss,
         deployed_by=rollback.requester.name,
-        approved_by=", ".join(rollback.approvers),
+        approved_by="",
+        request_reason="",
     )
 
 
 def iter_log_rows(rollbacks: QuerySet[Rollback]) -> Iterator[dict[str, str]]:
     """Yield every row of the log, latest first."""
-    for rollback in rollbacks.order_by("-proposed_at").iterator(chunk_size=1000):
-        yield serialize_log_row(rollback).model_dump()
+    latest_first = rollbacks.order_by("-proposed_at").iterator(chunk_size=BATCH_SIZE)
+    for batch in batched(latest_first, BATCH_SIZE, strict=False):
+        yield from (row.model_dump() for row in serialize_log_rows(batch))
 
 
 def build_log_csv_response(rollbacks: QuerySet[Rollback], *, exported_by: Person | None = None) -> HttpResponse:

@@ -28,7 +28,7 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import commands, paused_runs, proposals
-from apps.rollbacks.api.log import RollbackLogRow, build_log_csv_response, get_log_queryset, serialize_log_row
+from apps.rollbacks.api.log import RollbackLogRow, build_log_csv_response, get_log_queryset, serialize_log_rows
 from apps.rollbacks.api.schemas.rollbacks import RollbackResponse, RollbackSummaryResponse
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
@@ -387,7 +387,8 @@ def get_rollback_log(
         return build_log_csv_response(rollbacks)
     if listing.format != "json":
         raise InvalidInputError("Invalid format: expected json or csv.", field="format")
-    return rest_api.paginate(request, rollbacks, order="-proposed_at", render=serialize_log_row)
+    page = rest_api.get_keyset_page(request, rollbacks, order="-proposed_at")
+    return rest_api.Page(items=serialize_log_rows(page.rows), next=page.next_cursor)
 
 
 def require_published_revision(playbook: Playbook) -> Revision:

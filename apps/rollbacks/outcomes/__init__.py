@@ -1,5 +1,6 @@
 """What a run changed (its effects, lost data, commits and releases), and whether it helped."""
 
+from apps.rollbacks.outcomes.approvals import RunApproval, list_first_votes, load_approvals
 from apps.rollbacks.outcomes.changes import get_changes, summarize
 from apps.rollbacks.outcomes.commits.code_changes import (
     CodeChanges,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.rollbacks.api.log import get_log_queryset, serialize_log_row
+from apps.rollbacks.api.log import get_log_queryset, serialize_log_rows
 from apps.rollbacks.models import Rollback
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.operator_actions import unverifiable_rollback  # noqa: F401 - a fixture
@@ -20,4 +20,4 @@ def start(scenario: Scenario, *steps: str) -> Rollback:
 
 
 def logged_loss(run: Rollback) -> str:
-    return serialize_log_row(get_log_queryset(Rollback.objects.all()).get(pk=run.pk)).data_loss
+    return serialize_log_rows([get_log_queryset(Rollback.objects.all()).get(pk=run.pk)])[0].data_loss
