@@ -21,6 +21,7 @@ from apps.incidents.models import Incident
 from apps.people.audit_log import may_read_audit_log
 from apps.postmortems import evidence, follow_ups, lifecycle, staleness
 from apps.postmortems.document import export_markdown
+from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.meeting import build_calendar_response, get_default_start
 from apps.postmortems.models import Postmortem
 from apps.postmortems.permissions import require_full_history
@@ -181,7 +182,7 @@ def get_public_postmortem(request: Request, id: str, selection: Query[Postmortem
     """Names of people and clients, and internal details, are redacted. Review the result before sharing it."""
     postmortem = _get_postmortem(request, id)
     markdown = render_public_document(postmortem.incident, postmortem.latest_revision, selection.get_section_names())
-    return PublicPostmortemResponse(markdown=markdown, out_of_date=staleness.is_out_of_date(postmortem))
+    return PublicPostmortemResponse(markdown=escape_html(markdown), out_of_date=staleness.is_out_of_date(postmortem))
 
 
 @router.get("/incidents/{id}/postmortem/meeting", summary="Download the meeting invitation (iCalendar)")

@@ -47,10 +47,6 @@ class EnvironmentChart:
         """The markers, as the `error_chart` tag takes them."""
         return [asdict(marker) for marker in self.markers]
 
-    @property
-    def peak(self) -> float:
-        return max(rate for _, rate in self.points if rate is not None)
-
 
 CHARTS_JSON = TypeAdapter(list[EnvironmentChart])
 MARKERS_JSON = TypeAdapter(list[ChartMarker])

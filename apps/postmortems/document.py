@@ -10,6 +10,7 @@ from django.utils import timezone
 from apps.accounts.models import get_organisation_time_zone
 from apps.incidents.models import Incident
 from apps.metrics.report import MetricResult, get_incident_metrics
+from apps.postmortems.approvals import add_approvals
 from apps.postmortems.follow_ups import format_tasks
 from apps.postmortems.history import IncidentHistory, label_if_inherited
 from apps.postmortems.html_as_text import escape_html
@@ -50,11 +51,12 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
     for name, title in SECTION_TITLES.items():
         if text := getattr(revision, name):
             parts.append(f"## {title}\n\n{_demote_headings(text)}")
-    if events := history.build_timeline(revision.get_selected_events().select_related("incident")):
-        if snapshot:
-            events = apply_release_times(events, RELEASE_TIMES_JSON.validate_python(snapshot.release_times or {}))
-        elif not history.review:
-            events = apply_release_times(events, get_release_times(incident, events))
+    events = history.build_timeline(revision.get_selected_events().select_related("incident"))
+    if snapshot:
+        events = apply_release_times(events, RELEASE_TIMES_JSON.validate_python(snapshot.release_times or {}))
+    elif not history.review:
+        events = apply_release_times(events, get_release_times(incident, events))
+    if events := add_approvals(history, events):
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events, zone)))
     if metrics_table := snapshot.metrics_table if snapshot else render_metrics_table(incident):
         parts.append("## Metrics")

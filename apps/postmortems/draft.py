@@ -24,6 +24,7 @@ from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import get_effects, has_confirmed_loss, prefetch_effects
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import list_data_losses
+from apps.web.text_times import convert_text
 from rollback_portal.sdk.durations import format_duration
 
 ADVERSE_OUTCOMES = {
@@ -125,7 +126,8 @@ def _draft_impact(incident: Incident) -> str:
     lines = [f"About {affected_percent:g}% of users were affected."] if affected_percent is not None else []
     if incident.externally_visible:  # False may only mean that no one set the flag, so the opposite is never stated
         lines.append("The incident was visible to customers.")
-    lines += [f"Data loss: {loss}" for loss in list_data_losses(incident)]
+    zone = get_organisation_time_zone(incident.organisation)
+    lines += [f"Data loss: {convert_text(loss, zone, zone)}" for loss in list_data_losses(incident)]
     return "\n".join(lines)
 
 

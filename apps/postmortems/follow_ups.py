@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 from django.conf import settings
 from django.db import transaction
 from django.db.models import QuerySet
+from django.utils import timezone
 
 from apps.accounts.models import Person, get_organisation_time_zone
 from apps.checklists import events as checklist_events
@@ -23,7 +24,7 @@ from apps.notifications.scoped_channels import find_connection
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import Postmortem
 from apps.providers.models import Connection
-from rollback_portal.sdk.timestamps import MAX_YEAR, MIN_YEAR
+from rollback_portal.sdk.timestamps import MAX_YEAR
 
 END_OF_DAY = time(23, 59)
 TRACKER_ROLE = "tracker"
@@ -85,9 +86,13 @@ def add_task(
     """
     incident = postmortem.incident
     may_lead(by, incident).raise_if_denied()
-    if due_on and not MIN_YEAR <= due_on.year <= MAX_YEAR:
-        raise InvalidInputError(f"The due date must be in the years {MIN_YEAR} to {MAX_YEAR}.", field="due_on")
-    due_at = datetime.combine(due_on, END_OF_DAY, get_organisation_time_zone(incident.organisation)) if due_on else None
+    zone = get_organisation_time_zone(incident.organisation)
+    today = timezone.localdate(timezone=zone)
+    if due_on and due_on < today:
+        raise InvalidInputError(f"The due date is in the past. Select {today:%-d %B %Y} or later.", field="due_on")
+    if due_on and due_on.year > MAX_YEAR:
+        raise InvalidInputError(f"The due date must be in the year {MAX_YEAR} or earlier.", field="due_on")
+    due_at = datetime.combine(due_on, END_OF_DAY, zone) if due_on else None
     item = checklists.add_item(incident, ChecklistKind.ACTION_ITEMS, by=by, text=text, owner=owner, due_at=due_at)
     if tracked:
         queue_issue(item, incident)

@@ -19,6 +19,7 @@ from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.postmortems import charts, events, timeline_selection
+from apps.postmortems.approvals import list_approvals
 from apps.postmortems.document import render_metrics_table
 from apps.postmortems.draft import build_initial_content
 from apps.postmortems.history import IncidentHistory
@@ -81,6 +82,7 @@ def revise(
     changes: Mapping[str, Any],
     choices: Mapping[str, Side] | None = None,
     expected_state: str = "",
+    writer: Person | None = None,
 ) -> PostmortemRevision:
     """Merge `changes` to revision `based_on` into a new revision, and return the postmortem to draft.
 
@@ -88,6 +90,7 @@ def revise(
     `expected_state`, raises `ApplicationError` instead of withdrawing an unseen review or publication.
 
     An out-of-date postmortem gets a new revision even without edits, and its unedited fields are generated again.
+    A revision that changes no text keeps its author. Otherwise its author is `writer`, or else `by`.
     """
     postmortem = lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
@@ -114,7 +117,8 @@ def revise(
         charts.archive_error_rates(postmortem.incident)
         draft = build_initial_content(postmortem.incident)
         content |= {name: draft[name] for name in generated_fields}
-    revision = _create_revision(postmortem, latest.number + 1, by, content, generated_fields=generated_fields)
+    author = latest.author if SECTION_TITLES.keys().isdisjoint(changed_fields) else writer or by
+    revision = _create_revision(postmortem, latest.number + 1, author, content, generated_fields=generated_fields)
     _return_to_draft(postmortem)
     changed_titles = ", ".join(SECTION_TITLES.get(name, "Timeline").lower() for name in changed_fields)
     record_event(
@@ -197,7 +201,10 @@ def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     postmortem.reviewer = by
     postmortem.reviewed_at = timezone.now()
     postmortem.save(update_fields=["state", "reviewer", "reviewed_at"])
-    record_event(events.REVIEWED, postmortem, by=by, incident=postmortem.incident_id, number=number)
+    approval_ids = [str(approval.request.pk) for _, approval in list_approvals(postmortem.incident)]
+    record_event(
+        events.REVIEWED, postmortem, by=by, incident=postmortem.incident_id, number=number, approval_ids=approval_ids
+    )
     return postmortem
 
 
@@ -254,8 +261,7 @@ def lock(postmortem: Postmortem) -> Postmortem:
 def require_latest(latest: PostmortemRevision, number: int) -> None:
     if latest.number != number:
         raise ApplicationError(
-            f"{latest.author.name} has edited the post-mortem since you opened it. Nothing was changed. "
-            f"Review revision {latest.number}.",
+            f"The post-mortem was edited after you opened it. Nothing was changed. Review revision {latest.number}.",
             number=latest.number,
         )
 
@@ -288,13 +294,13 @@ def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list
 
 
 def _create_revision(
-    postmortem: Postmortem, number: int, by: Person, content: Mapping[str, Any], *, generated_fields: list[str]
+    postmortem: Postmortem, number: int, author: Person, content: Mapping[str, Any], *, generated_fields: list[str]
 ) -> PostmortemRevision:
     return PostmortemRevision.objects.create(
         organisation_id=postmortem.organisation_id,
         postmortem=postmortem,
         number=number,
-        author=by,
+        author=author,
         event_seqs=content[TIMELINE_FIELD],
         generated_fields=generated_fields,
         **{name: content[name] for name in SECTION_TITLES},

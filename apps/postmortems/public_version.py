@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from django.db.models import Q
@@ -13,8 +13,8 @@ from apps.accounts.models import Person, get_organisation_time_zone
 from apps.incidents import events as incident_events
 from apps.incidents.models import Client, Incident
 from apps.postmortems.history import IncidentHistory
-from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision, ReviewSnapshot
+from apps.postmortems.name_matching import replace_names
 from apps.status_pages.events import UPDATE_POSTED
 from apps.timeline.models import Visibility
 from apps.timeline.schemas import EventResponse
@@ -46,14 +46,26 @@ def render_public_document(
 ) -> str:
     """Render the given sections as Markdown. Confidential text is visibly replaced, not silently removed.
 
-    Redaction is best effort, so the result must be reviewed before it is shared.
+    Redaction is best effort, so the result must be reviewed before it is shared. Use `escape_html` for a download.
     """
-    snapshot = ReviewSnapshot.objects.filter(revision=revision).first()
-    texts = snapshot.public_sections if snapshot else build_public_sections(incident, revision)
+    texts = get_public_sections(incident, revision)
     selected = set(sections)
     parts = [f"# {texts[TITLE_SECTION]}"]
     parts += [f"## {title}\n\n{texts[name]}" for name, title in SECTIONS.items() if name in selected and texts[name]]
-    return escape_html("\n\n".join(parts)) + "\n"
+    return "\n\n".join(parts) + "\n"
+
+
+def get_public_sections(incident: Incident, revision: PostmortemRevision) -> dict[str, str]:
+    """Return the sections as they were reviewed or, for a draft, as they are now."""
+    snapshot = ReviewSnapshot.objects.filter(revision=revision).first()
+    if snapshot is None:
+        return build_public_sections(incident, revision)
+    # A snapshot can name a client that was registered after the review, or that an earlier version missed.
+    clients = _list_client_names(incident)
+    return {
+        section: replace_names(text, clients, CLIENT_REPLACEMENT, ignore_case=True)
+        for section, text in snapshot.public_sections.items()
+    }
 
 
 def build_public_sections(incident: Incident, revision: PostmortemRevision) -> dict[str, str]:
@@ -83,32 +95,26 @@ def _build_public_timeline(history: IncidentHistory) -> list[str]:
     return lines
 
 
+def _list_client_names(incident: Incident) -> list[str]:
+    return list(Client.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
+
+
 def _load_confidential_names(history: IncidentHistory) -> ConfidentialNames:
     incident = history.incident
     people = list(Person.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
-    clients = list(Client.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     actor_names = history.events.exclude(actor=None).values_list("actor_name", flat=True)
     # The incident's participants are also redacted by first or last name alone.
     name_parts = []
     for name in set(actor_names):
         name_parts += [part for part in name.split() if len(part) >= MIN_NAME_PART_LENGTH]
-    return ConfidentialNames(clients=clients, people=people, name_parts=name_parts)
+    return ConfidentialNames(clients=_list_client_names(incident), people=people, name_parts=name_parts)
 
 
 def _redact(text: str, names: ConfidentialNames) -> str:
     """Replace the names of clients and users, incident and rollback references, URLs and email addresses."""
     text = URL_OR_EMAIL_RE.sub(REDACTED, text)  # first, because replacing a name inside a URL would split the URL
-    text = _replace_names(text, names.clients, CLIENT_REPLACEMENT)
-    text = _replace_names(text, names.people, PERSON_REPLACEMENT)
-    text = _replace_names(text, names.name_parts, PERSON_REPLACEMENT)
+    text = replace_names(text, names.clients, CLIENT_REPLACEMENT, ignore_case=True)
+    text = replace_names(text, names.people, PERSON_REPLACEMENT)  # by case, since “Will” and “Mark” are also words
+    text = replace_names(text, names.name_parts, PERSON_REPLACEMENT)
     text = BRACKETED_REFERENCE_RE.sub("", text)
     return REFERENCE_RE.sub(REDACTED, text)
-
-
-def _replace_names(text: str, names: Sequence[str], replacement: str) -> str:
-    """Replace whole-word occurrences of the names, longest first so that “Ann Lee” is not matched as just “Ann”."""
-    longest_first = sorted({name for name in names if name.strip()}, key=len, reverse=True)
-    if not longest_first:
-        return text
-    alternatives = "|".join(map(re.escape, longest_first))
-    return re.sub(rf"\b(?:{alternatives})\b", replacement, text)

@@ -12,6 +12,7 @@ from apps.postmortems.history import IncidentHistory
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.timeline.models import Event
+from apps.web.text_times import convert_text
 
 # What follows the run's title. A superseded run is missing because a later one took over, which is no setback.
 WORDING = {
@@ -47,7 +48,7 @@ def list_setbacks(incident: Incident, zone: tzinfo) -> list[str]:
             continue
         outcome = WORDING[event.kind].format(time=f"{timezone.localtime(event.occurred_at, zone):%H:%M %Z}")
         reason = " ".join(events.SetbackDetails.parse(event.details).explanation.split())
-        text = f"“{subject.title}” ({subject.reference}) {outcome}. {reason}".strip()
+        text = f"“{subject.title}” ({subject.reference}) {outcome}. {convert_text(reason, zone, zone)}".strip()
         setbacks.setdefault((event.subject_id, event.kind, reason), text)
     return list(setbacks.values())
 

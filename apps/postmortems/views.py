@@ -10,8 +10,10 @@ from uuid import UUID
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
+from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.models import get_organisation_time_zone
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
 from apps.approvals.rules import may_self_approve, suggest_self_approval
@@ -48,10 +50,11 @@ from apps.postmortems.forms import (
     RevisionNumberForm,
     TaskForm,
 )
+from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.meeting import build_calendar_response, get_default_start
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.permissions import may_review, require_full_history
-from apps.postmortems.public_version import DEFAULT_SECTIONS, render_public_document
+from apps.postmortems.public_version import DEFAULT_SECTIONS, TITLE_SECTION, get_public_sections, render_public_document
 from apps.postmortems.states import PostmortemState
 from apps.status_pages.permissions import may_post_update
 from apps.timeline.entries import parse_int_param
@@ -226,7 +229,7 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
         text = f"{OUT_OF_DATE_NOTICE}\n\n{text}"  # without the changes, which are internal
     if request.GET.get("format") == "md":
         headers = {"Content-Disposition": 'attachment; filename="what-happened.md"'}
-        return HttpResponse(text, content_type="text/markdown; charset=utf-8", headers=headers)
+        return HttpResponse(escape_html(text), content_type="text/markdown; charset=utf-8", headers=headers)
     query_string = urlencode({"sections": sections, "format": "md"}, doseq=True)
     context = {
         "incident": incident,
@@ -265,7 +268,9 @@ def shared_postmortem(request: Request, pk: UUID) -> HttpResponse:
         messages.info(request, "No post-mortem is shared with you for this incident.")
         return redirect(incident.status_url)
     parts = parse_document(render_public_document(incident, version.revision, version.sections))
-    return render(request, "postmortems/shared.html", {"incident": incident, "parts": parts})
+    title = get_public_sections(incident, version.revision)[TITLE_SECTION]
+    timezone.activate(get_organisation_time_zone(request.organisation))
+    return render(request, "postmortems/shared.html", {"incident": incident, "title": title, "parts": parts})
 
 
 @require_GET
@@ -313,9 +318,10 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
         return redirect("postmortems:postmortem", pk)
     form = _build_task_form(request, incident, request.POST)
     if form.is_valid() and not is_restore(request):
-        follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)
-        confirm_explicit_save(request, "Follow-up added.")
-        return redirect(get_next_url(request, default=postmortem.get_absolute_url()))
+        with capture_form_errors(form):
+            follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)
+            confirm_explicit_save(request, "Follow-up added.")
+            return redirect(get_next_url(request, default=postmortem.get_absolute_url()))
     context = {
         "incident": incident,
         "may_lead": may_lead(request.person, incident),
@@ -353,7 +359,11 @@ def _build_task_form(request: Request, incident: Incident, data: QueryDict | Non
 
 
 def _get_incident(request: Request, pk: UUID) -> Incident:
-    """Return the incident. Its post-mortem covers every environment and run, so the viewer must see them all."""
+    """Return the incident. Its post-mortem covers every environment and run, so the viewer must see them all.
+
+    Activates the organisation's time zone, because the text that all authors share is written in it.
+    """
+    timezone.activate(get_organisation_time_zone(request.organisation))
     incident = get_internal_incident(request, pk)
     require_full_history(incident)
     return incident

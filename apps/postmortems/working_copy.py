@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
@@ -70,8 +71,7 @@ def commit(
 ) -> PostmortemRevision:
     """Turn the working copy into a revision, and return the latest one.
 
-    Raises what `lifecycle.revise` raises, and `ApplicationError` if it has text that the user has not seen: they would
-    become its author, and its writer could then be its only reviewer.
+    Raises what `lifecycle.revise` raises, and `ApplicationError` if it has text that the user has not seen.
     """
     postmortem = lifecycle.lock(postmortem)
     content = get_content(postmortem)
@@ -83,10 +83,25 @@ def commit(
         )
     copy = _load(postmortem)
     revision = lifecycle.revise(
-        postmortem, by=by, based_on=copy.base.number, changes=copy.edits, expected_state=expected_state
+        postmortem,
+        by=by,
+        based_on=copy.base.number,
+        changes=copy.edits,
+        expected_state=expected_state,
+        writer=_find_main_writer(copy),
     )
     WorkingCopy.objects.filter(postmortem=postmortem).delete()
     return revision
+
+
+def _find_main_writer(copy: WorkingCopy) -> Person | None:
+    """Return who added the most words, counting each section for its last editor. None if no text was edited."""
+    word_counts: Counter[str] = Counter()
+    for name in SECTION_TITLES:
+        if name in copy.edits:
+            added_words = Counter(copy.edits[name].split()) - Counter(getattr(copy.base, name).split())
+            word_counts[copy.author_ids[name]] += added_words.total()
+    return Person.objects.get(pk=word_counts.most_common(1)[0][0]) if word_counts else None
 
 
 @transaction.atomic

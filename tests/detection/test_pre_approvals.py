@@ -25,7 +25,10 @@ from apps.detection.monitors.watch_polling import poll_watch
 from apps.detection.pre_approvals.status import load_status
 from apps.detection.response.responder import Responder
 from apps.incidents import lifecycle
+from apps.postmortems.approvals import add_approvals
+from apps.postmortems.history import IncidentHistory
 from apps.rollbacks import proposals
+from apps.rollbacks.api.log import get_log_queryset, iter_log_rows
 from apps.rollbacks.models import Rollback
 from apps.status_pages.models import Update
 from apps.timeline.audit_log import SYSTEM
@@ -126,6 +129,19 @@ def test_stakeholders_are_notified_of_automatic_rollback(
     lifecycle.start_recovery(proposal.rollback.incident)
     consume_events()
     assert Update.objects.get(incident=proposal.rollback.incident_id).audience == "stakeholder"
+
+
+def test_pre_approvers_are_named_in_the_log_and_the_postmortem(
+    calm_scenario: Any, watch: Watch, active_pre_approval: Any
+) -> None:
+    run = create_proposal(calm_scenario, watch, active_pre_approval).rollback
+    pre_approvals.grant_start(run, active_pre_approval)
+    [row] = iter_log_rows(get_log_queryset(Rollback.objects.all()))
+    [entry] = add_approvals(IncidentHistory(run.incident), [])
+    assert (row["approved_by"], entry.text) == (
+        "Ava, Cleo",
+        f"Pre-approved by Ava and Cleo: {run.approval_request.title}",
+    )
 
 
 def test_pre_approval_votes_do_not_count_without_proposal_row(

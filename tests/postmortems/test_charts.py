@@ -30,7 +30,7 @@ def test_chart_is_published_internally_after_the_samples_are_deleted(incident, e
     lifecycle.publish(lifecycle.review(postmortem, by=tom, number=1), by=tom, number=1)
     browser = browser_for(ian)
     response = browser.get(postmortem.get_absolute_url())
-    assert [chart.peak for chart in response.context["charts"]] == [40]
+    assert [max(rate or 0 for _, rate in chart.points) for chart in response.context["charts"]] == [40]
     assert "data-error-chart" in response.text
     assert "data-error-chart" not in browser.get(f"{postmortem.get_absolute_url()}public/").text
 

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from apps.core.exceptions import ForbiddenError
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import corrections, merging
 from apps.incidents.timeline import notes
@@ -185,7 +186,7 @@ def test_base_must_be_valid_content(postmortem, ian):
 
 
 @pytest.mark.parametrize("their_operation", ["save", "revise"])
-def test_unseen_text_is_shown_before_the_user_becomes_its_author(postmortem, ian, tom, their_operation):
+def test_unseen_text_is_shown_before_it_becomes_a_revision(postmortem, ian, tom, their_operation):
     page = open_editor(postmortem, ian)
     open_editor(postmortem, tom).fill({"impact": "Agencies"}).press(operation=their_operation)
     latest = postmortem.latest_revision
@@ -196,3 +197,20 @@ def test_unseen_text_is_shown_before_the_user_becomes_its_author(postmortem, ian
     assert (page["impact"], page["causes"]) == ("Agencies", "The key")
     page.press(operation="revise")
     assert (postmortem.latest_revision.author, postmortem.latest_revision.causes) == (ian, "The key")
+
+
+@pytest.mark.parametrize("their_edit", [{}, {"went_well": "Paging"}, {"chosen": []}])
+def test_requesting_a_review_keeps_the_writer_as_author(postmortem, ian, tom, their_edit):
+    open_editor(postmortem, tom).fill({"causes": "The key had expired"}).press(operation="save")
+    open_editor(postmortem, ian).fill(their_edit).press(operation="request_review")
+    assert (postmortem.latest_revision.number, postmortem.latest_revision.author) == (2, tom)
+    with pytest.raises(ForbiddenError):
+        lifecycle.review(postmortem, by=tom, number=2)
+    assert lifecycle.review(postmortem, by=ian, number=2).reviewer == ian
+
+
+def test_regenerating_an_outdated_revision_keeps_its_author(postmortem, incident, ian, tom):
+    lifecycle.revise(postmortem, by=tom, based_on=1, changes={"causes": "The key had expired"})
+    corrections.correct(incident, by=ian, title="Exports fail")
+    open_editor(postmortem, ian).press(operation="request_review")
+    assert (postmortem.latest_revision.number, postmortem.latest_revision.author) == (3, tom)

@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import re
+from datetime import timedelta
+from zoneinfo import ZoneInfo
 
 import pytest
+from django.urls import reverse
 from django.utils.html import strip_tags
 
+from apps.accounts.models import Organisation
 from apps.core.clock import database_now
+from apps.incidents.lifecycle import corrections, terms
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.postmortems import lifecycle, review_requests
 from apps.postmortems.models import Postmortem
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from tests.editor_pages import EditorPage, OpenForm
 
@@ -111,3 +117,33 @@ def test_requested_review_is_in_the_reviewers_inbox_until_done(browser_for, inci
 
     lifecycle.review(postmortem, by=tom, number=1)
     assert title not in browser_for(tom).get(inbox_url).text
+
+
+def test_public_version_names_no_client_and_escapes_html_once(browser_for, api_client_for, incident, ian, tom):
+    terms.set_clients(incident.organisation, by=SYSTEM, names=["Example Ltd.", "Sample (EU)"])
+    corrections.correct(incident, by=ian, title="<b> breaks links")
+    postmortem = lifecycle.start(incident, by=ian)
+    causes = "Imports by Example Ltd. and Sample (EU) overloaded the database of Northwind."
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": causes})
+    api, api_url = api_client_for(ian), f"/incidents/{incident.pk}/postmortem/public"
+    markdown = api.get(api_url).json()["markdown"]
+    assert "Imports by a client and a client overloaded" in markdown
+    assert markdown.startswith("# &lt;b> breaks links")
+    browser, url = browser_for(ian), reverse("postmortems:public_version", args=[incident.pk])
+    assert browser.get(url, {"format": "md"}).text == markdown
+    assert "We declared P1: &lt;b&gt; breaks links" in browser.get(url).text
+
+    lifecycle.review(postmortem, by=tom, number=2)
+    terms.set_clients(incident.organisation, by=SYSTEM, names=["northwind"])
+    assert api.get(api_url).json()["markdown"] == markdown.replace("Northwind", "a client")
+
+
+@pytest.mark.parametrize("zone", ["Pacific/Kiritimati", "Pacific/Pago_Pago"])
+def test_follow_up_is_due_today_at_the_earliest(browser_for, api_client_for, incident, ian, zone):
+    Organisation.objects.update(time_zone=zone)
+    url = lifecycle.start(incident, by=ian).get_absolute_url()
+    today = database_now().astimezone(ZoneInfo(zone)).date()
+    task = {"text": "Check it", "owner": str(ian.pk), "due_on": str(today - timedelta(days=1))}
+    assert list(browser_for(ian).post(f"{url}tasks/", task).context["task_form"].errors) == ["due_on"]
+    assert api_client_for(ian).post(f"/incidents/{incident.pk}/postmortem/tasks", task).status_code == 422
+    assert browser_for(ian).post(f"{url}tasks/", {**task, "due_on": today}).status_code == 302
