@@ -143,7 +143,6 @@ MIDDLEWARE = [
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "apps.web.middleware.PersonMiddleware",
-    "apps.web.text_times.TextTimesMiddleware",
     "apps.web.middleware.SignInRequiredMiddleware",
     "apps.people.sign_in.session_policy.SessionPolicyMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",

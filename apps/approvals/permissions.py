@@ -110,7 +110,7 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest, now: datet
             return f"You are a backup approver for {backup_roles}, but you do not have permission to {action} here."
         earliest_time = min(slot.substitutes_from for slot in backup_slots if slot.substitutes_from)
         zone = get_organisation_time_zone(approval_request.organisation)  # a denial's reason goes into the audit log
-        time_text = f"{timezone.localtime(earliest_time, zone):%-d %b, %H:%M:%S %Z}"
+        time_text = f"{timezone.localtime(earliest_time, zone):%-d %b %Y, %H:%M:%S %Z}"
         return f"You can act as backup approver for {backup_roles} from {time_text} if no one has responded by then."
     return _explain_missing_role_or_permission(voter, open_slots, names, PERMISSION_LABELS[permission])
 

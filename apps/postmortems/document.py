@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 from django.utils import timezone
 
 from apps.accounts.models import get_organisation_time_zone
+from apps.core.dated_times import convert_utc_times
 from apps.incidents.models import Incident
 from apps.metrics.report import MetricResult, get_incident_metrics
 from apps.postmortems.approvals import add_approvals
@@ -42,8 +43,11 @@ def export_download(incident: Incident, revision: PostmortemRevision) -> str:
     return f"{escape_html(notice)}\n\n{document}"
 
 
-def render_document(incident: Incident, revision: PostmortemRevision) -> str:
-    """Render a revision with its timeline, metrics and action items: as reviewed or, for a draft, as they are now."""
+def render_document(incident: Incident, revision: PostmortemRevision, *, for_page: bool = False) -> str:
+    """Render a revision with its timeline, metrics and action items: as reviewed or, for a draft, as they are now.
+
+    A page converts the times in its events' text to the document's zone. An export keeps them as they were recorded.
+    """
     history = IncidentHistory(incident, revision.find_review_event())
     snapshot = ReviewSnapshot.objects.filter(revision=revision).first()
     zone = ZoneInfo(snapshot.time_zone) if snapshot else get_organisation_time_zone(incident.organisation)
@@ -57,7 +61,7 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
     elif not history.review:
         events = apply_release_times(events, get_release_times(incident, events))
     if events := add_approvals(history, events):
-        parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events, zone)))
+        parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events, zone, for_page)))
     if metrics_table := snapshot.metrics_table if snapshot else render_metrics_table(incident):
         parts.append("## Metrics")
         if history.review and not snapshot:  # reviewed by an earlier version, which stored no snapshot
@@ -82,11 +86,12 @@ def filter_measurements(metrics: list[MetricResult]) -> list[MetricResult]:
     return [result for result in metrics if result.value is not None and not result.metric.is_ratio]
 
 
-def _iter_timeline_lines(incident: Incident, events: list[Event], zone: ZoneInfo) -> Iterator[str]:
+def _iter_timeline_lines(incident: Incident, events: list[Event], zone: ZoneInfo, for_page: bool) -> Iterator[str]:
     """Yield a line per event, including the date whenever it changes."""
     previous_date = None
     for event in events:
-        text = label_if_inherited(event.text, event, incident)
+        text = convert_utc_times(event.text, zone) if for_page and event.has_generated_times else event.text
+        text = label_if_inherited(text, event, incident)
         local_time = timezone.localtime(event.occurred_at, zone)
         day = f"{local_time:%d %B} " if local_time.date() != previous_date else ""
         previous_date = local_time.date()

@@ -8,6 +8,7 @@ from django.utils import timezone
 from django.utils.text import capfirst
 
 from apps.accounts.models import get_organisation_time_zone
+from apps.core.dated_times import convert_utc_times
 from apps.deployments.models import Deployment
 from apps.incidents.causes import describe_changes
 from apps.incidents.duplicates import build_incident_filter
@@ -24,7 +25,6 @@ from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import get_effects, has_confirmed_loss, prefetch_effects
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import list_data_losses
-from apps.web.text_times import convert_text
 from rollback_portal.sdk.durations import format_duration
 
 ADVERSE_OUTCOMES = {
@@ -127,7 +127,7 @@ def _draft_impact(incident: Incident) -> str:
     if incident.externally_visible:  # False may only mean that no one set the flag, so the opposite is never stated
         lines.append("The incident was visible to customers.")
     zone = get_organisation_time_zone(incident.organisation)
-    lines += [f"Data loss: {convert_text(loss, zone, zone)}" for loss in list_data_losses(incident)]
+    lines += [f"Data loss: {convert_utc_times(loss, zone)}" for loss in list_data_losses(incident)]
     return "\n".join(lines)
 
 

@@ -6,13 +6,13 @@ from datetime import tzinfo
 
 from django.utils import timezone
 
+from apps.core.dated_times import convert_utc_times
 from apps.incidents.impact import get_runs_with_duplicates
 from apps.incidents.models import Incident
 from apps.postmortems.history import IncidentHistory
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.timeline.models import Event
-from apps.web.text_times import convert_text
 
 # What follows the run's title. A superseded run is missing because a later one took over, which is no setback.
 WORDING = {
@@ -48,7 +48,9 @@ def list_setbacks(incident: Incident, zone: tzinfo) -> list[str]:
             continue
         outcome = WORDING[event.kind].format(time=f"{timezone.localtime(event.occurred_at, zone):%H:%M %Z}")
         reason = " ".join(events.SetbackDetails.parse(event.details).explanation.split())
-        text = f"“{subject.title}” ({subject.reference}) {outcome}. {convert_text(reason, zone, zone)}".strip()
+        if event.has_generated_times:
+            reason = convert_utc_times(reason, zone)
+        text = f"“{subject.title}” ({subject.reference}) {outcome}. {reason}".strip()
         setbacks.setdefault((event.subject_id, event.kind, reason), text)
     return list(setbacks.values())
 

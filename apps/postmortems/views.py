@@ -340,7 +340,7 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
         "revision": revision,
         "changes": staleness.list_changes(incident, revision),
         "is_old_revision": revision.number != latest.number,
-        "parts": parse_document(render_document(incident, revision)),
+        "parts": parse_document(render_document(incident, revision, for_page=True)),
         "charts": charts.get_charts(incident, revision),
         "has_edits": working_copy.has_edits(postmortem),
         "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],

@@ -163,7 +163,7 @@ def _iter_freeze_lockouts(organisation_id: UUID) -> Iterator[Lockout]:
     for freeze in unfinished[:MAX_CHECKED_FREEZES]:
         if not can_anyone_lift(freeze, now):
             # An administrator may not be allowed to see the freeze's scope or reason.
-            message = f"No one could lift the freeze on {freeze.stops} from {freeze.created_at:%d %B, %H:%M} UTC."
+            message = f"No one could lift the freeze on {freeze.stops} from {freeze.created_at:%-d %b %Y, %H:%M} UTC."
             yield Lockout(freeze.pk, "", LockoutWarning("unliftable_freeze", message, FREEZE_REMEDY))
 
 

@@ -8,9 +8,22 @@ from django.db.models import Q
 from django.db.models.functions import Now
 from django.db.models.sql.compiler import SQLCompiler
 
+from apps.core.dated_times import DATED_TIME_RE, QUOTATION_RE
 from apps.timeline.isolation.foreign_keys import FrequentRow, OrganisationRow, TenantForeignKey
 
 JsonValue: TypeAlias = "str | int | float | list[JsonValue] | dict[str, JsonValue] | None"
+
+# The details that the portal writes and that can hold a time, by the prefix of the event's kind.
+GENERATED_DETAILS = {
+    "": ("since", "until", "promised", "date"),
+    "break_glass.": ("title",),
+    "debt.": ("title",),
+    "incident.corrected": ("changes",),
+    "question.": ("title",),
+    "rollback.": ("title", "message", "summary", "loss", "risk"),
+    "rollback.failed": ("reason",),
+    "rollback.person_needed": ("reason",),
+}
 
 
 class Visibility(models.TextChoices):
@@ -99,6 +112,17 @@ class Event(FrequentRow):
 
     def __str__(self) -> str:
         return self.text
+
+    @property
+    def has_generated_times(self) -> bool:
+        """True if the text has dated times and the portal wrote them all, so that a page may convert them."""
+        if not DATED_TIME_RE.search(self.text):
+            return False
+        generated = {key for prefix, keys in GENERATED_DETAILS.items() if self.kind.startswith(prefix) for key in keys}
+        typed_texts = [self.actor_name]
+        for key, value in self.details.items():
+            typed_texts += QUOTATION_RE.findall(str(value)) if key in generated else [str(value)]
+        return not any(map(DATED_TIME_RE.search, typed_texts))
 
     @property
     def committed_seq(self) -> int:

@@ -36,6 +36,7 @@ from apps.accounts.models import Membership, Person, User
 from apps.core.api.problems import scim_error_response
 from apps.core.base_path import is_api_path, is_scim_path, with_base_path
 from apps.core.compiled_queries import compiled_query
+from apps.core.dated_times import organisation_zone_loader
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError, NotFoundError
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation import row_security
@@ -63,6 +64,7 @@ class PersonMiddleware(MiddlewareMixin):
         untyped_request.invitations = []
         untyped_request.left_behind = False  # True if the user lost access to the session's organisation
         timezone.activate(timezone.get_default_timezone())
+        organisation_zone_loader.set(None)
         if "\x00" in request.path:  # Postgres rejects NUL in strings
             return not_found(request)
         if is_api_path(request.path) or not request.user.is_authenticated:
@@ -226,6 +228,7 @@ def _activate_person(request: Request, person: Person) -> None:
     request.person = person
     request.organisation = person.organisation
     timezone.activate(request_zone.get_display_zone(request, person))
+    organisation_zone_loader.set(lambda: person.organisation.time_zone)
     row_security.set_tenant(person.organisation_id)
 
 

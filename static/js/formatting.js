@@ -62,6 +62,7 @@ window.portal = (() => {
     if (style === "age") return seconds < 0 ? `in ${age(-seconds)}` : `${age(seconds)} ago`;
     if (style === "old") return age(seconds);
     if (style === "day") return `${Number(parts.day)} ${month} ${parts.year}`;
+    if (style === "dated") return `${Number(parts.day)} ${month} ${parts.year}, ${parts.hour}:${parts.minute} ${zoneName(date)}`;
     if (style === "full") return `${Number(parts.day)} ${month} ${parts.year}, ${parts.hour}:${parts.minute}:${parts.second} ${zoneName(date)}`;
     const sameDay = parts.day === today.day && parts.month === today.month && parts.year === today.year;
     const day = sameDay ? "" : `${Number(parts.day)} ${month}${parts.year === today.year ? "" : ` ${parts.year}`}, `;

@@ -45,7 +45,7 @@ def list_y_labels(html):
 
 def test_chart_has_both_axes_and_a_text_alternative():
     html = error_chart(build_points(0.2, 36, 34.2), [build_event("v2.31.0", 1, rest="live")], 1.0, NOW)
-    assert "Last value 34.2%. Peak 36%. Threshold 1%. v2.31.0 live at 18 Aug 2026, 14:13:48 AEST." in html
+    assert "Last value 34.2%. Peak 36%. Threshold 1%. v2.31.0 live at 14:13 AEST." in html
     assert list_y_labels(html) == ["0%", "20%", "40%"]
     assert ">14:14</tspan>" in html
     assert ' style="' not in html

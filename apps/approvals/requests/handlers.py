@@ -26,6 +26,7 @@ class Fact:
 
     label: str
     text: str
+    has_generated_times: bool = False  # the portal wrote the text, so a page may convert its times
 
 
 @dataclass(frozen=True)

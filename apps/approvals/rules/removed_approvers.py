@@ -68,7 +68,7 @@ def describe_waiting_period(person: Person) -> str:
         return ""
     ends_at = removal.occurred_at.astimezone(UTC) + APPROVER_REMOVAL_COOLDOWN
     return (
-        f"An approver was removed, so you cannot do this alone until {ends_at:%d %B, %H:%M} UTC. "
+        f"An approver was removed, so you cannot do this alone until {ends_at:%-d %b %Y, %H:%M} UTC. "
         f"To act sooner, {describe_removal_remedy(removal)}."
     )
 

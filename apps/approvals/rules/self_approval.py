@@ -85,7 +85,7 @@ def _describe_suspension(removal: Event, cause: str) -> str:
 
 
 def _format_cooldown_end(removal: Event) -> str:
-    return f"{removal.occurred_at.astimezone(UTC) + APPROVER_REMOVAL_COOLDOWN:%d %B, %H:%M} UTC"
+    return f"{removal.occurred_at.astimezone(UTC) + APPROVER_REMOVAL_COOLDOWN:%-d %b %Y, %H:%M} UTC"
 
 
 def explain_self_approval_cooldown(organisation_id: UUID) -> str:

@@ -134,4 +134,4 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
 
 
 def _format_local_time(environment: Environment, timestamp: datetime) -> str:
-    return f"{timestamp.astimezone(ZoneInfo(environment.organisation.time_zone)):%-d %b, %H:%M %Z}"
+    return f"{timestamp.astimezone(ZoneInfo(environment.organisation.time_zone)):%-d %b %Y, %H:%M %Z}"

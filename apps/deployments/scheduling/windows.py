@@ -107,8 +107,8 @@ def plan_window(
         created_by_id=by.pk,
     )
     zone = ZoneInfo(environment.organisation.time_zone)
-    since = f"{starts_at.astimezone(zone):%-d %b, %H:%M %Z}"
-    until = f"{ends_at.astimezone(zone):%-d %b, %H:%M %Z}"
+    since = f"{starts_at.astimezone(zone):%-d %b %Y, %H:%M %Z}"
+    until = f"{ends_at.astimezone(zone):%-d %b %Y, %H:%M %Z}"
     names = get_environment_names(window.environment)
     record_event(events.WINDOW_PLANNED, window, by=by, since=since, until=until, window=window.name, **names)
     return window

@@ -355,7 +355,7 @@ def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
         if status.pre_approval:
             names = _get_event_names(pre_approval)
             record_event(events.PRE_APPROVAL_ENDED, status.pre_approval, names, by=by, because="it was renewed")
-    until = f"{pre_approval.until:%-d %B, %H:%M} UTC"
+    until = f"{pre_approval.until:%-d %b %Y, %H:%M} UTC"
     record_event(events.PRE_APPROVAL_GRANTED, pre_approval, _get_event_names(pre_approval), by=by, until=until)
 
 
@@ -388,7 +388,7 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
             if pre_approval.accepts_unknown_migrations
             else "Not accepted. If migrations are unknown, a user must approve or start the rollback.",
         ),
-        Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier"),
+        Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier", has_generated_times=True),
         Fact(
             "Exceptions",
             "Does not apply during a rollback freeze, or if the plan is destructive, causes data loss or has risks "

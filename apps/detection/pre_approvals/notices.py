@@ -95,7 +95,7 @@ def _send(watch: Watch, status: PreApprovalStatus, kind: EventKind) -> None:
         by=SYSTEM,
         playbook=watch.playbook.name,
         environment=str(watch.environment),
-        until=f"{pre_approval.until:%-d %B, %H:%M} UTC",
+        until=f"{pre_approval.until:%-d %b %Y, %H:%M} UTC",
         cause=status.cause,
     )
     if kind is events.PRE_APPROVAL_EXPIRING:

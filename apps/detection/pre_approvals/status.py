@@ -188,7 +188,7 @@ def _build_status(
         remedy = PENDING_ADVICE
     reason = f"{problem} {remedy}".strip()
     if pre_approval.until <= now:
-        reason = f"The pre-approval expired on {pre_approval.until:%-d %B, %H:%M} UTC. {reason}"
+        reason = f"The pre-approval expired on {pre_approval.until:%-d %b %Y, %H:%M} UTC. {reason}"
         return PreApprovalStatus(PreApprovalState.EXPIRED, pre_approval, reason, cause, pending)
     if suspension is None:
         return PreApprovalStatus(PreApprovalState.ACTIVE, pre_approval, "", pending=pending, allows_proposal=True)

@@ -270,7 +270,7 @@ def _find_objection(
     if state.is_frozen:
         return Reason.FROZEN, ""
     if authority.next_start_at and state.now < authority.next_start_at:
-        allowed_at = f"{authority.next_start_at:%-d %B, %H:%M} UTC"
+        allowed_at = f"{authority.next_start_at:%-d %b %Y, %H:%M} UTC"
         return Reason.TOO_SOON, f"An automatic rollback started recently, so the next is allowed after {allowed_at}."
     if evidence.unknown_migrations and not authority.accepts_unknown_migrations:
         return Reason.DOUBT, f"The pre-approval does not cover unknown migrations. {evidence.unknown_migrations}"

@@ -159,14 +159,14 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     definition, omitted_steps = DrillSteps(schedule.environment).select(get_definition(pre_approval.revision))
     omissions = "; ".join(f"{step.name} ({step.reason})" for step in omitted_steps)
     return [
-        Fact("First drill", f"{pre_approval.starts_at:%-d %B %Y, %H:%M} UTC"),
+        Fact("First drill", f"{pre_approval.starts_at:%-d %B %Y, %H:%M} UTC", has_generated_times=True),
         Fact("Frequency", schedule.frequency),
         Fact("Effect", "Rolls back to the default target, then restores the release that was live."),
         Fact("Playbook version", f"Revision {pre_approval.revision.number} only"),
         Fact("Steps", "; ".join(step.name for step in definition.steps)),
         Fact("Omitted steps", omissions or "None"),
         *pre_approvals.list_command_facts(pre_approval, pre_approvals.fetch_configuration_hash(schedule.environment)),
-        Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier"),
+        Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier", has_generated_times=True),
         Fact(
             "Exceptions",
             "Ends if the playbook, the environment or its connections change. A drill is skipped during an incident, "

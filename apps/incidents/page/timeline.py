@@ -131,6 +131,7 @@ class Entry:
     visibility: str
     source_note: Note | None = None  # the note, with its attachments
     merged_from: str = ""  # the reference of the duplicate that the entry belongs to
+    has_generated_times: bool = False
 
     is_fold = False
 
@@ -157,6 +158,7 @@ def build_entry(event: Event) -> Entry:
         note=note_text,
         visibility=event.visibility,
         merged_from=getattr(event, "merged_from", None) or "",  # annotated on events of a merged duplicate incident
+        has_generated_times=event.has_generated_times,
     )
 
 

@@ -112,8 +112,8 @@ def create_override(
     details = {
         "name": person.name,
         "duty": str(Duty(rotation.duty).label),
-        "since": f"{starts_at.astimezone(zone):%-d %b, %H:%M %Z}",
-        "until": f"{ends_at.astimezone(zone):%-d %b, %H:%M %Z}",
+        "since": f"{starts_at.astimezone(zone):%-d %b %Y, %H:%M %Z}",
+        "until": f"{ends_at.astimezone(zone):%-d %b %Y, %H:%M %Z}",
     }
     sentence_ending = f": {reason}" if reason else "."  # the event's message ends in "until {until}{because}"
     record_event(OVERRIDE_CREATED, override, details, by=by, because=sentence_ending)

@@ -224,12 +224,12 @@ def _build_marker(event: Mapping[str, Any], time_axis: TimeAxis) -> Marker:
     name = formatting.visible(event["label"])
     full_text = f"{name} {event.get('rest', '')}".strip()
     label = full_text if len(full_text) <= MAX_LABEL_LENGTH else Truncator(name).chars(MAX_LABEL_LENGTH)
-    time = times.format_timestamp(event["at"], "full", timezone.now())  # dated, so that it can be converted
+    time = times.format_timestamp(event["at"], "time", timezone.now())
     return Marker(time_axis.x(event["at"]), label, f"{full_text} at {time}", is_key_event=bool(event.get("dotted")))
 
 
 def _describe_period(period: Mapping[str, Any]) -> str:
-    start, end = (times.format_timestamp(period[key], "full", timezone.now()) for key in ("at", "until"))
+    start, end = (times.format_timestamp(period[key], "time", timezone.now()) for key in ("at", "until"))
     return f"{period['label']} from {start} to {end}"
 
 

@@ -3,9 +3,10 @@
 from datetime import UTC, datetime, timedelta
 
 from django.utils import timezone
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
+from apps.core.dated_times import DatedTime, split_times
 from apps.core.time_zones import format_zone_name
 from apps.portal.templatetags import formatting
 
@@ -38,7 +39,7 @@ def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
     """Format a timestamp in the active time zone, by default as `14:02 AEST`.
 
     The other styles are `short` (14:02), `seconds` (14:02:17), `day` (18 Aug 2026), `full` (the day, seconds and zone),
-    `age` (9m ago), `old` (9m) and `both` (the default and the age).
+    `dated` (`full` without seconds), `age` (9m ago), `old` (9m) and `both` (the default and the age).
     """
     local = timezone.localtime(timestamp)
     if style == "age":
@@ -50,6 +51,8 @@ def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
         return formatting.format_age(now - timestamp)
     if style == "day":
         return f"{local.day} {local:%b %Y}"
+    if style == "dated":
+        return f"{local.day} {local:%b %Y}, {local:%H:%M} {get_zone_name(timestamp)}"
     if style == "full":
         return f"{local.day} {local:%b %Y}, {local:%H:%M:%S} {get_zone_name(timestamp)}"
 
@@ -80,6 +83,29 @@ def render_timestamp(timestamp: datetime | None, style: str = "time") -> SafeStr
     return format_html(
         '<relative-time datetime="{}" data-style="{}">{}</relative-time>', format_iso(timestamp), style, text
     )
+
+
+def local_times(sentence: object, mode: str = "") -> SafeString:
+    """Escape a sentence like `visible`, and render its dated times as timestamps. Never apply it to a user's text.
+
+    Times in quotation marks are kept, unless `mode` is "all". With "code", names in backticks become `code` elements.
+    """
+    text = formatting.visible(sentence)
+    spans = formatting.CODE_SPAN_RE.split(text) if mode == "code" else [text]
+    fragments: list[str] = []
+    has_time = False
+    for index, span in enumerate(spans):
+        if index % 2 == 1:  # split() alternates between plain text and the captured spans
+            fragments.append(format_html("<code>{}</code>", span))
+            continue
+        for part in split_times(span, skip_quotations=mode != "all"):
+            if isinstance(part, DatedTime):
+                has_time = True
+                fragments.append(render_timestamp(part.at, "full" if part.has_seconds else "dated"))
+            else:
+                fragments.append(part)
+    html = format_html_join("", "{}", ((fragment,) for fragment in fragments))
+    return format_html("<span>{}</span>", html) if has_time else html  # stays one item in a flex or grid container
 
 
 def countdown(until: datetime | None, style: str = "clock", then: datetime | None = None) -> SafeString | str:

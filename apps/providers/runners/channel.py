@@ -198,7 +198,9 @@ class DatabaseChannel:
                 continue
             ends_at = started_at + timedelta(seconds=timeout_seconds)
             if ends_at > now:
-                return f"An earlier job for “{job.target}” may still be running, until {ends_at:%-d %b, %H:%M:%S} UTC."
+                return (
+                    f"An earlier job for “{job.target}” may still be running, until {ends_at:%-d %b %Y, %H:%M:%S} UTC."
+                )
         return ""
 
 
@@ -218,7 +220,7 @@ def _get_unavailable_reason(runner: Runner, now: datetime) -> str:
         case RunnerState.PENDING:
             return f"The runner “{runner}” is not enrolled yet."
         case RunnerState.OFFLINE if runner.last_seen_at:
-            return f"The runner “{runner}” is offline. It was last seen on {runner.last_seen_at:%-d %B at %H:%M} UTC."
+            return f"The runner “{runner}” is offline. It was last seen on {runner.last_seen_at:%-d %b %Y, %H:%M} UTC."
         case RunnerState.OFFLINE:
             return f"The runner “{runner}” is enrolled, but has not connected yet."
     return ""

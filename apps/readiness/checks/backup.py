@@ -47,7 +47,9 @@ def _check_restore_points(context: CheckContext) -> Iterator[CheckResult]:
         return
     if target and (point := find_fitting_point(environment, target)):
         message = f"{target.version} has a restore point from {point.taken_at:%-d %b %Y at %H:%M} UTC."
-        yield CheckResult(CheckName.BACKUP, ReadinessState.READY, message, value=f"{point.taken_at:%-d %b, %H:%M} UTC")
+        yield CheckResult(
+            CheckName.BACKUP, ReadinessState.READY, message, value=f"{point.taken_at:%-d %b %Y, %H:%M} UTC"
+        )
     elif target:
         message = f"No restore point is known to fit {target.version}."
         yield CheckResult(CheckName.BACKUP, ReadinessState.READY, message, value="No restore point")
@@ -88,7 +90,7 @@ def _check_listing(context: CheckContext, listing: BackupListing) -> CheckResult
     made_at = listing.newest.made_at.astimezone(UTC)
     message = f"The newest backup of “{connection.name}” was taken on {made_at:%-d %b %Y at %H:%M} UTC."
     if context.now - made_at <= MAX_BACKUP_AGE:
-        return CheckResult(CheckName.BACKUP, ReadinessState.READY, message, value=f"{made_at:%-d %b, %H:%M} UTC")
+        return CheckResult(CheckName.BACKUP, ReadinessState.READY, message, value=f"{made_at:%-d %b %Y, %H:%M} UTC")
     return CheckResult(CheckName.BACKUP, ReadinessState.AT_RISK, message, f"old_backup:{connection.pk}", fix)
 
 

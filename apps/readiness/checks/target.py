@@ -229,7 +229,7 @@ def _check_expiry(context: CheckContext, target: Target) -> CheckResult | None:
         return None
     if hosted.expires_at - context.now >= EXPIRY_WARNING_WINDOW:
         return None
-    message = f"{host_report.host} will delete {target.deployment.version} on {hosted.expires_at:%-d %b at %H:%M} UTC."
+    message = f"{host_report.host} will delete {target.deployment.version} on {hosted.expires_at:%-d %b %Y, %H:%M} UTC."
     instruction = f"Extend the retention period in {host_report.host}, or deploy again to get a recent target."
     fix = Fix(instruction, context.service_url, FixAction.CHECK_AGAIN)
     return _build_problem(context, ReadinessState.AT_RISK, "target_expiry", message, fix)

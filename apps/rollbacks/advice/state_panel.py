@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from urllib.parse import urlencode
 
 from django.urls import reverse
-from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import PermissionResult
@@ -227,7 +226,7 @@ def _iter_risks(recommended: RecommendedRollback, source: Deployment | None) -> 
     target, risk = recommended.target, recommended.risk
     losses = source.losses if source and not target.is_configuration_only else ()
     if point := recommended.restore_point:
-        time = format_moment(point.taken_at, timezone.get_current_timezone())
+        time = format_moment(point.taken_at, UTC)  # the template converts it
         yield Risk(RiskRank.DATA_LOSS, f"Everything written since {time} is removed, and kept in a safety copy.")
     yield from (Risk(RiskRank.DATA_LOSS, str(loss)) for loss in losses)
     if risk and not risk.repeats_status:

@@ -97,7 +97,7 @@ def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
 def capture_evidence(rollback: Rollback, step: Step) -> list[str]:
     """Take live readings and return them as text to store. Call outside a transaction."""
     name = get_source_name(step)
-    return [f"{reading.at:%-d %b, %H:%M:%S} UTC, {name}: {reading.text}" for reading in fetch_readings(rollback, step)]
+    return [f"{reading.at:%H:%M:%S} UTC, {name}: {reading.text}" for reading in fetch_readings(rollback, step)]
 
 
 def list_stored_readings(rollback: Rollback, step: Step) -> list[Reading]:

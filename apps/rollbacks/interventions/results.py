@@ -120,7 +120,7 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     if step and is_early_end(approval_request, step):
         return [*request_facts, Fact("If you approve", "Monitoring ends now, and the run continues.")]
     if step and step.message and (step.state in STUCK_STEP_STATES or is_approval_denied(step)):
-        request_facts.append(Fact("Error", format_with_versions(step.message, step.rollback)))
+        request_facts.append(Fact("Error", format_with_versions(step.message, step.rollback), has_generated_times=True))
     return [*request_facts, Fact("If you approve", CONSEQUENCE_MESSAGES[approval_request.kind])]
 
 

@@ -32,7 +32,7 @@ class CredentialReplacement:
     def operator_message(self) -> str:
         """Explains who replaced the credentials and when."""
         replacements_text = join_names(
-            [f"{event.actor_name} on {event.occurred_at:%-d %B at %H:%M} UTC" for event in self.replacement_events],
+            [f"{event.actor_name} on {event.occurred_at:%-d %b %Y, %H:%M} UTC" for event in self.replacement_events],
             "and",
         )
         return (

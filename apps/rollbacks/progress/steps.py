@@ -166,6 +166,7 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
 
     row: dict[str, object] = {
         "line": _format_summary(rollback, step, spec),
+        "has_typed_line": step.kind == StepKind.MANUAL or step.state == StepState.SKIPPED or is_marked_done(step),
         "result": _format_result(rollback, step, spec),
         "attempts": _format_attempts(step),
         "parts": ", ".join(filter(None, spec.get("parts", []))),

@@ -96,6 +96,7 @@ class RunTimelineEntry:
     of: str = ""
     actor: str = ""
     note: str = ""
+    has_generated_times: bool = False
 
 
 def list_run_entries(rollback: Rollback, plan: PlanDocument) -> list[RunTimelineEntry]:
@@ -203,5 +204,13 @@ def _build_entry(event: Event) -> RunTimelineEntry:
     text = "Run failed." if event.kind == events.FAILED.name else base_entry.text.strip()
     state, subject_kind = STATE_BY_KIND.get(event.kind, ("", ""))
     return RunTimelineEntry(
-        base_entry.id, base_entry.at, text, base_entry.icon, state, subject_kind, base_entry.actor, base_entry.note
+        base_entry.id,
+        base_entry.at,
+        text,
+        base_entry.icon,
+        state,
+        subject_kind,
+        base_entry.actor,
+        base_entry.note,
+        base_entry.has_generated_times,
     )

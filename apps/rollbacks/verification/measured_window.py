@@ -68,7 +68,7 @@ def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: da
             return check_result
         window_minutes = _shorten_window(check_result, window_minutes, overlap_minutes)
     return unknown_result(
-        f"Not enough data yet. Only measurements after the change at {since:%-d %b, %H:%M} UTC are used."
+        f"Not enough data yet. Only measurements after the change at {since:%-d %b %Y, %H:%M} UTC are used."
     )
 
 

@@ -72,7 +72,7 @@ def request_approval(
     approval_request = requests.request_approval(
         organisation=organisation,
         kind=KIND,
-        title=f"Announce maintenance: {fields['title']}"[:MAX_TEXT_LENGTH],
+        title=f"Announce maintenance: “{fields['title']}”"[:MAX_TEXT_LENGTH],
         subject=maintenance or organisation,
         requester=by,
         content=content,
@@ -137,7 +137,7 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     return [
         Fact("Title", pending.fields["title"]),
         Fact("Message", pending.fields["text"] or "None (title only)"),
-        Fact("Schedule", f"{start_text} to {end_text}"),
+        Fact("Schedule", f"{start_text} to {end_text}", has_generated_times=True),
         Fact("Affected components", ", ".join(component_names)),
         Fact("On approval", describe_publication(pending.organisation_id)),
     ]

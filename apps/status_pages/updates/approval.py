@@ -161,7 +161,7 @@ def request_approval(
     )
     audience_label = AUDIENCE_LABELS[Visibility(pending_update.audience)]
     verb = "Edit" if corrects else "Post"
-    title = f"{verb} {incident.reference} update for {audience_label}: {pending_update.text}"
+    title = f"{verb} {incident.reference} update for {audience_label}: “{pending_update.text}”"
     pending_update.approval_request = requests.request_approval(
         organisation=incident.organisation,
         kind=UPDATE_REQUEST_KIND,

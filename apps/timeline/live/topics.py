@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TypeVar
 from uuid import UUID
 
+from django.apps import apps
+
+from apps.core.dated_times import use_organisation_zone
 from apps.core.discovery import Registry
 from apps.timeline.live.fragment import Fragment
 from apps.timeline.models import Event
@@ -97,7 +101,8 @@ def build_frames(topic: Topic, events: list[Event]) -> list[tuple[int, str | Fra
         return [(event.seq or 0, renderer.serialize_event(event)) for event in relevant_events]
     latest_seq = events[-1].seq or 0
     if renderer.render_changes:  # an HTML topic that can render just the affected parts
-        changed_html = renderer.render_changes(topic.key, topic.audience, relevant_events)
+        with _use_topic_zone(topic):
+            changed_html = renderer.render_changes(topic.key, topic.audience, relevant_events)
         return [(latest_seq, Fragment(changed_html))]
     return [(latest_seq, render_fragment(topic))]
 
@@ -111,4 +116,10 @@ def render_if_time_dependent(topic: Topic) -> Fragment | None:
 def render_fragment(topic: Topic) -> Fragment:
     render = RENDERERS[topic.name].render
     assert render is not None
-    return Fragment(render(topic.key, topic.audience))
+    with _use_topic_zone(topic):
+        return Fragment(render(topic.key, topic.audience))
+
+
+def _use_topic_zone(topic: Topic) -> AbstractContextManager[None]:
+    organisations = apps.get_model("accounts", "Organisation").objects  # accounts is a higher layer
+    return use_organisation_zone(lambda: organisations.get(pk=topic.organisation_id).time_zone)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from apps.accounts.models import Person
+from apps.accounts.models import Organisation, Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
@@ -21,6 +21,7 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.models import Event
+from apps.web.request_zone import COOKIE_NAME
 from rollback_portal.sdk.contract import Provider, Risk
 from tests.accounts.factories import PersonFactory
 from tests.adapters.support.foreign import FakeVendor, ForeignProvider, running_vendor
@@ -28,6 +29,7 @@ from tests.incidents.factories import record_probe_round
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 from tests.support.clients import make_api_client, sign_in
+from tests.support.page_zones import list_zones
 
 RESTORE_PLAYBOOK = """
 version: 1
@@ -128,6 +130,22 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
     assert previews[0]["lost_seconds"] == 45 * 60
     assert previews[0]["loses"] == LOSS_MESSAGE
     assert previews[0]["interruptible"] is False
+
+
+def test_restore_uses_one_zone_and_accepts_the_stored_loss(
+    scenario: Scenario, vendor: FakeVendor, theo: Person
+) -> None:
+    Organisation.objects.update(time_zone="Australia/Melbourne")
+    scenario.environment.organisation.refresh_from_db()
+    run, browser = scenario.propose(RESTORE_PLAYBOOK), sign_in(theo)
+    browser.cookies[COOKIE_NAME] = "Asia/Tokyo"
+    worker.write_heartbeat()
+    html = browser.get(run.get_absolute_url()).text
+    assert "1 Mar 2026, 11:15 JST" in html
+    assert f'value="{run.approval_request.losses[0]}"' in html
+    incident_url = scenario.incident.get_absolute_url()
+    urls = ["/", "/rollbacks/", run.get_absolute_url(), incident_url, f"{incident_url}timeline/"]
+    assert {url: list_zones(browser, url) for url in urls} == {url: {"JST"} for url in urls}
 
 
 def test_preview_blocker_rejects_proposal(scenario: Scenario, vendor: FakeVendor) -> None:
