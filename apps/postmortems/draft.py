@@ -8,6 +8,7 @@ from django.utils import timezone
 from django.utils.text import capfirst
 
 from apps.accounts.models import get_organisation_time_zone
+from apps.core.dated_times import convert_utc_times
 from apps.deployments.models import Deployment
 from apps.incidents.causes import describe_changes
 from apps.incidents.duplicates import build_incident_filter
@@ -125,7 +126,8 @@ def _draft_impact(incident: Incident) -> str:
     lines = [f"About {affected_percent:g}% of users were affected."] if affected_percent is not None else []
     if incident.externally_visible:  # False may only mean that no one set the flag, so the opposite is never stated
         lines.append("The incident was visible to customers.")
-    lines += [f"Data loss: {loss}" for loss in list_data_losses(incident)]
+    zone = get_organisation_time_zone(incident.organisation)
+    lines += [f"Data loss: {convert_utc_times(loss, zone)}" for loss in list_data_losses(incident)]
     return "\n".join(lines)
 
 
