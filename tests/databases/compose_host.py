@@ -213,6 +213,7 @@ class ComposeTeam:
     cto: Person
     host: ComposeHost = field(default_factory=ComposeHost)
     incident: Incident | None = None
+    other_hosts: dict[str, ComposeHost] = field(default_factory=dict)  # by the name of their target and environment
 
     @property
     def environment(self) -> Environment:
@@ -223,9 +224,11 @@ class ComposeTeam:
 
     def sync(self) -> None:
         """Do what workers do in the background."""
-        Runner.objects.filter(pk=self.runner.pk).update(inventory={"compose": {"shop": self.host.describe()}})
+        targets = {name: host.describe() for name, host in {"shop": self.host, **self.other_hosts}.items()}
+        Runner.objects.filter(pk=self.runner.pk).update(inventory={"compose": targets})
         set_last_seen(self.runner, seconds_ago=0)
-        poll_host_now(self.environment, within_seconds=60)
+        for environment in Environment.objects.filter(name__in=["production", *self.other_hosts]):
+            poll_host_now(environment, within_seconds=60)
         consume_events()
         reading.read_due()
         sync_restore_points()

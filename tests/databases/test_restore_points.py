@@ -394,6 +394,7 @@ def test_failure_after_the_swap_is_retried_or_undone(team, remedy):
     if remedy == "retry":
         assert team.post(f"/rollbacks/{run.pk}/steps/1/retry", reason="Try again").status_code == 202
         assert (team.advance(run).state, team.host.swap_count) == ("succeeded", 1)
+        assert "first attempt: partially completed" in get_page(team.commander, run.get_absolute_url())
         return
     if remedy == "cancel_and_undo":
         team.post(f"/rollbacks/{run.pk}/cancellation", reason="It does not start")

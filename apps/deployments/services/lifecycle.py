@@ -46,6 +46,7 @@ from apps.deployments.services.trial_settings import TrialChange, save_trial_set
 from apps.providers.models import Connection
 from apps.timeline.audit_log import DetailValue, record_event
 from apps.web.pre_approval_tracking import report_suspensions, track_pre_approvals
+from rollback_portal.runner.recovery_protocol import RESTARTABLE_SERVICES_KEY, RESTORE_POINTS_KEY
 
 KIND_CHANGE_CONTROL = "environment.kind"
 
@@ -223,8 +224,10 @@ def _change_connections(
 ) -> list[str]:
     """Set the connections by role, refresh what depends on them or on the kind, and describe each change."""
     record_production_accounts(environment)  # the old connections' accounts must still count as production
+    hosting_links = environment.connections.filter(role="hosting", connection=connections.get("hosting"))
+    has_new_host = "hosting" in connections and not hosting_links.exists()
     changes = _set_roles(environment, connections, by)
-    if changes and "hosting" in connections:
+    if changes and has_new_host:
         _clear_hosting_state(environment)
     if changes or has_new_kind:
         record_production_accounts(environment)  # and so must the new ones
@@ -292,6 +295,8 @@ def _clear_hosting_state(environment: Environment) -> None:
     environment.host_report.pop("is_starting", None)
     environment.host_report.pop("is_switching", None)
     environment.host_report.pop("dependencies", None)
+    environment.host_report.pop(RESTORE_POINTS_KEY, None)
+    environment.host_report.pop(RESTARTABLE_SERVICES_KEY, None)
     environment.host_report.pop("processes", None)  # or every verification would wait for the next report
     has_unfinished_rollout = bool(environment.desired_id)
     if has_unfinished_rollout:

@@ -162,7 +162,8 @@ def _resolve_parameters(reading: PartReading) -> Observation | None:
 
     position = reading.spec["position"]
     reading.findings += [{"level": level, "text": f"Step {position}: {text}"} for level, text in resolved.notes]
-    reading.blockers = (*reading.blockers, *resolved.refusals)
+    stated = " ".join(reading.blockers)  # the data loss preview may have met the same error
+    reading.blockers = (*reading.blockers, *(refusal for refusal in resolved.refusals if refusal not in stated))
     reading.stops_first = resolved.stops_first
     if resolved.losses:
         reading.spec.setdefault("losses", []).extend(resolved.losses)

@@ -94,6 +94,8 @@ def require_restorable(proposal_input: ProposalInput, definition: Definition) ->
         return
     if len(find_database_steps(sketch_steps(definition, {}))) > 1:
         raise _build_error("The playbook also changes the database. Select one that only switches the release.")
+    if proposal_input.environment.host_state.restore_points is None:
+        raise _build_error(f"{proposal_input.environment} reports no restore points. Omit the restore.")
     if not switches[0].parameters.get(POINT.name):
         version = proposal_input.target.version
         raise _build_error(f"No restore point is known to fit {version}. Select another target, or omit the restore.")

@@ -12,7 +12,7 @@ from functools import cached_property
 from apps.databases.evidence import Gap
 from apps.databases.restore_points import AssessedPoint
 from apps.deployments.models import Environment
-from apps.playbooks.definition import Definition
+from apps.playbooks.definition import Definition, restores_release
 from apps.releases.targets import Target, TargetStatus
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.available_playbooks import list_available
@@ -141,7 +141,8 @@ class SchemaConflict:
 
     @cached_property
     def _playbooks(self) -> list[Definition]:
-        return list_switching_playbooks(self.environment)
+        """A restore point is recommended only if one fits. See `recommend_restore`."""
+        return [row for row in list_switching_playbooks(self.environment) if not restores_release(row)]
 
     def _recommend_playbook(self, definition: Definition) -> RecommendedRollback:
         note = f"“{definition.name}” has a step that can reverse the change. Check that it resolves the risk."

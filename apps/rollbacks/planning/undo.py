@@ -56,7 +56,8 @@ def can_undo(run: Rollback) -> PermissionResult:
         return deny(f"{reason} Propose a rollback or roll forward.")
     incident = get_survivor(run.incident)
     if incident.resolved_at:
-        return deny(f"{incident.reference} is resolved. Reopen it to undo the rollback.")
+        noun = "restore" if is_restore else "rollback"
+        return deny(f"{incident.reference} is resolved. Reopen it to undo the {noun}.")
     is_aborted = run.environment.rollback_source(run.previous) == run.previous  # the target's rollout
     if is_aborted and not is_restore:
         return deny(f"The host is already set to run {run.previous}, so there is nothing to undo.")
@@ -74,6 +75,8 @@ def explain_obsolete_undo(run: Rollback) -> str:
         if not run.is_still_worse:
             return f"The failure after {run.reference} ended, or the release changed."
         return f"A restore has replaced the database since {run.reference}." if _has_later_swap(run) else ""
+    if run.environment.host_state.restore_points is None:
+        return f"{run.environment} no longer reports restore points."
     if find_safety_copy(run) is None or find_undo_target(run) is None:
         return f"The server reports no safety copy from {run.reference} with a known release."
     periods = run.environment.live_periods.filter(started_at__gte=run.first_call_at).select_related("deployment")

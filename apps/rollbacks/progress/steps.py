@@ -303,7 +303,8 @@ def _format_attempts(step: Step) -> str:
         resource_attempts = [attempt for attempt in apply_attempts if attempt.part == latest.part]
         attempts_by_number = {attempt.number: attempt for attempt in resource_attempts}
         first_attempt = attempts_by_number[1]
-        return f"Attempt {latest.number} (first attempt: {first_attempt.get_state_display().lower()})"
+        result = "partially completed" if first_attempt.is_partial else first_attempt.get_state_display().lower()
+        return f"Attempt {latest.number} (first attempt: {result})"
     if step.state in STEP_IN_PROGRESS_STATES:
         return f"Attempt 1 of {step.max_attempts}, {latest.get_state_display().lower()}"
     return ""
