@@ -382,8 +382,8 @@ def _find_running_positions(steps: Sequence[Mapping[str, Any]], summary: Outcome
 
 def _describe_attempted_steps(summary: OutcomeSummary, running: set[int]) -> list[str]:
     """Describe what cancelling means for the steps that were attempted and are no longer running."""
-    done = [position for position in summary.applied if position not in running]
-    unclear = [position for position in (*summary.unclear, *summary.partially_applied) if position not in running]
+    done = sorted({*summary.applied, *summary.partially_applied} - running)
+    unclear = [position for position in summary.unclear if position not in running]
     clauses = []
     if done:
         clauses.append(f"{_format_steps(done)} will not be undone")

@@ -107,7 +107,7 @@ WORDING = {
 }
 UNDO_WORDING = Wording(
     "Undo the rollback and return to {value}",
-    "Undid the rollback and returned to {value}",
+    "Returned to {value}",
     "Undo rollback: return {subject} to {value}",
     "return of {subject} to {value}",
 )
