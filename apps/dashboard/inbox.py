@@ -28,6 +28,7 @@ from apps.dashboard.environment_rows import EnvironmentRow
 from apps.dashboard.overview import Overview
 from apps.dashboard.ownership import Ownership
 from apps.dashboard.personal_work import load_personal_work
+from apps.dashboard.status_page_prompts import iter_status_page_prompts
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
@@ -148,6 +149,7 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
         other_tasks += problems[MAX_UNFOLDED_ITEMS:]
         other_tasks += _iter_unlisted_problems(overview)
         other_tasks += [update for update in updates if update.state != "overdue"]
+        other_tasks += [Task("open", *prompt) for prompt in iter_status_page_prompts(person, work)]
         other_tasks += _iter_failing_channels(person)
         other_tasks += _iter_readiness_problems(overview, person)
         if work["has_review_requests"]:

@@ -34,6 +34,10 @@ LINK_REVOKED = register_event_kind("link.revoked", "{actor} revoked a share link
 PAGE_OPENED = register_event_kind("status_page.opened", "{actor} published the status page. Components: {parts}")
 PAGE_CLOSED = register_event_kind("status_page.closed", "{actor} unpublished the status page")
 PAGE_CHANGED = register_event_kind("status_page.changed", "{actor} updated the status page. Components: {parts}")
+OUTAGE_SETTING_CHANGED = register_event_kind(
+    "status_page.outage_setting_changed", "{actor} turned {setting} measured outages on the status page"
+)
+OUTAGE_REVIEWED = register_event_kind("outage.reviewed", "{actor} marked failed checks of {environment} as {label}")
 SUBSCRIBER_EMAILS_DISABLED = register_event_kind(
     "status_page.emails_disabled", "Subscriber emails were turned off, because their connection was removed"
 )

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import COMMUNICATE
+from apps.accounts.permission_codes import COMMUNICATE, DECLARE
 from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import PermissionResult
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
+from apps.status_pages.models import Outage
 from apps.timeline.models import Visibility
 
 
 def may_post_update(by: Actor, incident: Incident) -> PermissionResult:
     return may(by, COMMUNICATE, incident)
+
+
+def may_review_outage(by: Actor, outage: Outage) -> PermissionResult:
+    return may(by, DECLARE, outage.environment)
 
 
 def may_write_update(by: Actor, incident: Incident, audience: str = Visibility.STAKEHOLDER) -> PermissionResult:

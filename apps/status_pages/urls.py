@@ -5,6 +5,7 @@ from django.urls import path
 from apps.status_pages.views import (
     composer,
     maintenance,
+    outages,
     public_page,
     shared_links,
     stakeholder_home,
@@ -36,6 +37,8 @@ urlpatterns = [
     path("subscribers/", subscribers.subscriber_list, name="subscribers"),
     path("subscribers/<uuid:pk>/erasure/", subscribers.erase_subscriber, name="erase_subscriber"),
     path("status-page/", public_page.edit_page, name="edit_status_page"),
+    path("status-page/outages/", outages.outage_list, name="outages"),
+    path("status-page/outages/<uuid:pk>/review/", outages.review_outage, name="review_outage"),
     path("current-status/", stakeholder_home.current_status, name="current_status"),
     path("maintenance/", maintenance.maintenance_list, name="maintenance"),
     path("maintenance/<uuid:pk>/", maintenance.edit_maintenance, name="edit_maintenance"),

@@ -1,8 +1,8 @@
-// Shows an "Ongoing incident" banner at the top of your application, only during an incident.
+// Shows a banner at the top of your application, only during an incident or a measured outage.
 //
 //   <script async src="https://portal.example.com/static/embed/status-notice.js" data-status="your-organisation"></script>
 //
-// data-part="Checkout"     show only incidents that affect this status page component
+// data-part="Checkout"     show only what affects this status page component
 // data-into="#notices"     render into this element instead of at the top of the page
 //
 // The script never blocks the page, and fails silently if the portal is unreachable.
@@ -16,16 +16,17 @@
     a { color: inherit; font-weight: 600; }`;
   const notice = document.createElement("status-notice");
 
-  const render = ({ incidents, url }) => {
+  const render = ({ incidents, outages = [], url }) => {
     const [incident] = incidents.filter(
-      ({ parts }) => !part || parts.some((affected) => affected.name === part && !affected.recovered_at),
+      ({ components }) => !part || components.some((affected) => affected.name === part && !affected.recovered_at),
     );
-    if (!incident) return notice.remove();
+    const failing = outages.map(({ component }) => component).filter((name) => !part || name === part);
+    if (!incident && !failing.length) return notice.remove();
     const message = document.createElement("p"), link = document.createElement("a");
     message.setAttribute("role", "status");
-    link.href = incident.url ?? url;
+    link.href = incident?.url ?? url;
     link.textContent = "View status";
-    message.append(`Ongoing incident: ${incident.title}. `, link);
+    message.append(incident ? `Ongoing incident: ${incident.title}. ` : `Ongoing outage: ${failing.join(", ")}. `, link);
     (notice.shadowRoot ?? createShadowRoot()).replaceChildren(message);
     if (!notice.isConnected) (document.querySelector(into || "body") ?? document.body).prepend(notice);
   };

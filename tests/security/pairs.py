@@ -223,6 +223,8 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "create_chat_account": "chat:link_chat",
     "delete_chat_account": "chat:unlink_chat",
     "get_status_page": "status_pages:edit_status_page",
+    "list_outages": "status_pages:outages",
+    "review_outage": "status_pages:review_outage",
     "put_status_page": "status_pages:edit_status_page",
     "upload_status_page_logo": "status_pages:edit_status_page",
     "delete_status_page_logo": "status_pages:edit_status_page",

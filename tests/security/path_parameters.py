@@ -41,6 +41,8 @@ PARAMETER_OBJECTS: list[tuple[str, str, str]] = [
     (r"/automatic-rollbacks/alert-rules/", "pk", "alert_rule"),
     (r"/incidents/.+/pending/", "update_id", "waiting"),
     (r"/incidents/.+/updates/", "update_id", "update"),
+    (r"/status-page/outages/", "pk", "outage"),
+    (r"/api/v1/status-page/outages/", "id", "outage"),
     (r"/maintenance/", "pk", "maintenance"),
     (r"/api/v1/maintenance/", "id", "maintenance"),
     (r"/api/v1/updates/", "id", "update"),

@@ -58,7 +58,7 @@ from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.runbook_import.lifecycle import create_from_upload
 from apps.status_pages.maintenance.publishing import Announcement, publish
-from apps.status_pages.models import Component, PendingUpdate, Subscription
+from apps.status_pages.models import Component, Outage, PendingUpdate, Subscription
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.updates import approval
 from apps.status_pages.updates.lifecycle import post_update
@@ -440,7 +440,9 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
     )
     starts_at = timezone.now() + timedelta(days=1)
     announcement = Announcement("Upgrade", "", starts_at, starts_at + timedelta(hours=1), (component.pk,))
+    times = dict.fromkeys(("since", "until", "checked_at"), timezone.now())
     return {
+        "outage": Outage.objects.create(organisation=tenant.organisation, environment=tenant.environment, **times).pk,
         "maintenance": publish(tenant.organisation, announcement, by=actor).pk,
         "chat_account": account.pk,
         "device": device.pk,

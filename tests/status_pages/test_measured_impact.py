@@ -139,7 +139,7 @@ def test_stated_impact_wins_until_it_is_cleared(read_pages, incident, environmen
     assert read_pages(incident) == ("major_outage", FAILED_CHECKS)
 
 
-def test_bar_of_today_is_raised_with_the_component_but_uptime_is_not(incident, environment, open_status_page):
+def test_bar_of_today_is_raised_before_the_outage_is_recorded(incident, environment, open_status_page):
     (before,) = list_histories(public_page.build_page(open_status_page))
     record_probe_round(environment, 20)
     (after,) = list_histories(public_page.build_page(open_status_page))

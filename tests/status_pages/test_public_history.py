@@ -139,7 +139,6 @@ def test_headline_names_only_the_affected_component(client, environment, severit
 
 def test_uptime_counts_only_days_with_data_and_overlapping_outages_once(open_status_page, environment):
     create_summaries(environment, range(1, 11))
-    create_summaries(environment, [11], failures=50)
     start = NOW - 3 * DAY
     create_resolved_incidents(environment, (start, start + 4 * HOUR), (start + 2 * HOUR, start + 6 * HOUR))
     create_resolved_incidents(environment, (start + DAY, start + DAY + HOUR), severity="P2")

@@ -147,7 +147,7 @@ def test_query_count_is_bounded_with_many_incidents(
 ):
     for _ in range(5):
         post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Links fail.")
-    with django_assert_max_num_queries(23):
+    with django_assert_max_num_queries(25):
         client.get(PAGE)
 
 
@@ -189,6 +189,7 @@ def test_api_updates_status_page_settings(client, api_client_for, amy, environme
             "introduction": "Hello",
             "components": payload["components"],
             "email_connection": None,
+            "show_outages": True,
             "logo_url": None,
             "url": f"http://localhost:8000{PAGE}",
         }

@@ -1,14 +1,11 @@
 """An unpublished incident makes its component "Unknown" until its measured recovery, and responders are told so."""
 
-from datetime import timedelta
-
 import pytest
 from django.template.loader import render_to_string
 from django.utils import timezone
 
 from apps.detection.alarms.user_reports import create_report
 from apps.incidents import lifecycle
-from apps.status_pages.models import DailyCheckSummary
 from apps.status_pages.status_page import public_page
 from apps.status_pages.status_page.uptime import list_histories
 from tests.communications.support.public import PAGE, amy, create_probe_round, open_status_page
@@ -71,24 +68,6 @@ def test_prompt_does_not_claim_unknown_while_a_published_incident_sets_the_state
     IncidentFactory(environment=environment, externally_visible=True)
 
     assert not is_prompted(incident)
-
-
-def test_only_the_days_of_measured_failures_are_left_out_of_the_uptime(environment, incident, open_status_page, ian):
-    for age in range(12):
-        day = (timezone.now() - timedelta(days=age)).date()
-        DailyCheckSummary.objects.create(
-            organisation=environment.organisation, environment=environment, date=day, requests=100, failures=0
-        )
-    open_status_page.organisation.time_zone = "UTC"
-    store_failure(incident, ago=10 * DAY, until_ago=9 * DAY)
-    store_failure(incident, ago=5 * DAY, until_ago=4 * DAY)
-    (history,) = list_histories(public_page.build_page(open_status_page))
-    assert history.monitored_days in (6, 7, 8)  # a failure just after midnight may have begun the day before
-
-    lifecycle.set_privacy_risk(incident, by=ian, at_risk=True)
-
-    (history,) = list_histories(public_page.build_page(open_status_page))
-    assert history.monitored_days == 1
 
 
 def test_first_day_with_an_unpublished_outage_shows_no_uptime_figure(client, environment, open_status_page):

@@ -215,11 +215,13 @@ def check_status_pages(world: World) -> None:
     home = build_home(world.portal.owner.organisation, FULL_VISIBILITY)
     state, service_state = home.status.worst_state, home.services[0].component.state
     assert state == service_state, f"The headline is {state}, but the service is {service_state}."
-    public_state = build_page(world.portal.status_page).state
+    (component,) = build_page(world.portal.status_page).components
+    public_state = component.state
     if all(incident.externally_visible for incident in incidents):
         assert public_state == state, f"The public page is {public_state}, but stakeholders read {state}."
     elif not any(incident.externally_visible for incident in incidents):
-        assert public_state in ("unknown", "working"), f"The public page discloses {public_state}."
+        is_measured = component.outage_since is not None
+        assert is_measured or public_state in ("unknown", "working"), f"The public page discloses {public_state}."
     if state == "recovering":
         has_failed = model.failures or any(past.error_percent for past in model.history)
         assert has_failed, "The service is recovering, but nothing has failed."

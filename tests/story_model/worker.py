@@ -36,6 +36,7 @@ INTERVAL_SECONDS = {
     "confirm readiness results": 120,
     "expire approval requests": 60,
     "probe rollback targets": 300,
+    "record measured outages": 60,
     "record recoveries": 60,
     "review unanswered pages": 300,
     "withdraw outdated approval requests": 30,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from urllib.parse import urlsplit
@@ -37,6 +37,11 @@ class SecretHeaders:
     base_path: str = ""
     enrolment: str | None = ""
     saved_at: datetime | None = None  # None for headers that are only being tested
+
+    @classmethod
+    def from_names(cls, public_url: str, keys: Iterable[str]) -> SecretHeaders:
+        """Return headers with placeholder values, which only tell which URLs the real ones cover."""
+        return cls(get_origin(public_url), dict.fromkeys(keys, "placeholder"), base_path=urlsplit(public_url).path)
 
     def applies_to(self, url: str) -> bool:
         return bool(self.origin) and get_origin(url) == self.origin

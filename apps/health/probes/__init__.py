@@ -8,7 +8,7 @@ from apps.health.probes.assets import (
     list_shell_paths,
     read_pages,
 )
-from apps.health.probes.http import MAX_CONCURRENT_REQUESTS, ProbeResult, probe_url
+from apps.health.probes.http import MAX_CONCURRENT_REQUESTS, ProbeResult, list_signed_in_paths, probe_url
 from apps.health.probes.page_text import contains_text, list_text_suggestions
 from apps.health.probes.probing import Doubt, PathResult, PathTotals, probe_paths, total_by_path
 from apps.health.probes.reachability import has_local_packet_loss

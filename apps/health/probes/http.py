@@ -17,7 +17,9 @@ from functools import cached_property
 from itertools import repeat
 from urllib.parse import urlsplit
 
+from apps.deployments.models import Environment
 from apps.deployments.services import NO_HEADERS, SecretHeaders, SelectedHeaders
+from apps.health.definition import build_url, list_paths
 from apps.health.fingerprints import MAX_BODY_BYTES
 from apps.health.probes.responses import is_origin_certificate_error
 from apps.health.probes.streaming import StreamOutcome, read_stream
@@ -220,3 +222,14 @@ def fetch(
 def _build_request(probe: ProbeRequest, method: str, secrets: tuple[str, ...] = ()) -> http_client.Request:
     display_name = urlsplit(probe.url).netloc or probe.url[:100]
     return http_client.Request(display_name, method, probe.url, probe.headers, secrets=secrets, route=ROUTE)
+
+
+def list_signed_in_paths(environment: Environment) -> list[str]:
+    """Return the monitored paths that are requested with a user's credentials. No secret is read."""
+    headers = SecretHeaders.from_names(environment.public_url, environment.monitoring.header_names)
+    selections = {path: headers.select(build_url(environment, {"path": path})) for path in list_paths(environment)}
+    return [
+        path
+        for path, selection in selections.items()
+        if selection.is_for_path or not CREDENTIAL_HEADERS.isdisjoint(selection.values)
+    ]

@@ -7,6 +7,7 @@ from apps.health.samples.error_rate import (
     MIN_RECOVERY_TIME,
     MIN_WINDOW,
     find_streak_start,
+    get_max_failure_gap,
 )
 from apps.health.samples.readings import (
     FailureRate,

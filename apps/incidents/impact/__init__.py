@@ -30,7 +30,6 @@ from apps.incidents.impact.impact_history import (
 from apps.incidents.impact.measured_recovery import (
     BlindSpot,
     MeasuredRecovery,
-    TimeRange,
     assess_recoveries,
     filter_unrecovered,
 )

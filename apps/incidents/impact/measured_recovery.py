@@ -68,13 +68,12 @@ class BlindSpot(StrEnum):
 class MeasuredRecovery:
     """What measurements say about an open incident in one environment. With a `blind_spot`, they say nothing.
 
-    `ended_at` is when its latest failure ended, if it has. `failures` are the times in which it affected users.
+    `ended_at` is when its latest failure ended, if it has.
     """
 
     affected: AffectedEnvironment
     blind_spot: BlindSpot | None = None
     ended_at: datetime | None = None
-    failures: Sequence[TimeRange] = ()
 
 
 class _LiveRange(NamedTuple):
@@ -123,8 +122,7 @@ class _History:
             if affected_since > replaced_at:  # a responder has said that the fix did not work
                 return MeasuredRecovery(self.affected, BlindSpot.IMPACT_REPORTED)
             ended_at = None if self.has_firing_alert else replaced_at
-        ongoing = [] if ended_at else [TimeRange(affected_since, None)]
-        return MeasuredRecovery(self.affected, ended_at=ended_at, failures=[*declarations, *failures, *ongoing])
+        return MeasuredRecovery(self.affected, ended_at=ended_at)
 
     def _iter_breaches(self) -> Iterator[TimeRange]:
         declared_at = min(incident.declared_at for incident in (self.affected.incident, *self.duplicates))

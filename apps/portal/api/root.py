@@ -70,6 +70,7 @@ from apps.rollbacks.api.steps import router as steps
 from apps.runbook_import.api.documents import router as documents
 from apps.status_pages.api.links import router as links
 from apps.status_pages.api.maintenance import router as maintenance
+from apps.status_pages.api.outages import router as outages
 from apps.status_pages.api.public_page import router as status_page
 from apps.status_pages.api.subscribers import router as subscribers
 from apps.status_pages.api.updates import router as communications
@@ -193,6 +194,7 @@ for router in (
     routes,
     subscribers,
     status_page,
+    outages,
     maintenance,
     metrics,
     segregation_of_duties,

@@ -20,7 +20,7 @@ router = Router(tags=["communications"])
 
 
 class StatusPageSettings(rest_api.Body):
-    """The complete status page configuration. Anything omitted is removed."""
+    """The complete status page configuration. Anything omitted is removed, except `show_outages`."""
 
     open: bool = Field(description="Whether the page is publicly accessible")
     introduction: str = Field("", description="Introduction shown at the top of the page")
@@ -29,6 +29,9 @@ class StatusPageSettings(rest_api.Body):
     )
     email_connection: str | None = Field(
         None, description="ID of the email connection for subscriber notifications. If null, subscriptions are disabled"
+    )
+    show_outages: bool | None = Field(
+        None, description="Whether measured outages are shown automatically. True for a new page. If null, it is kept"
     )
 
 
@@ -62,6 +65,7 @@ def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageRes
         intro=body.introduction,
         names=component_names,
         email_connection=email_connection,
+        shows_outages=body.show_outages,
     )
     return StatusPageResponse.from_model(request.organisation)
 

@@ -160,6 +160,7 @@ class StatusPageResponse(ResponseSchema):
     introduction: str = Field(description="Introduction shown at the top of the page")
     components: dict[str, str] = Field(description="Map of environment ID to public component name, in display order")
     email_connection: UUID | None = Field(description="ID of the email connection for subscriber notifications")
+    show_outages: bool | None = Field(description="Whether measured outages are shown. Null until someone decides")
     logo_url: str | None
     url: str
 
@@ -172,6 +173,7 @@ class StatusPageResponse(ResponseSchema):
             introduction=page.intro,
             components={str(environment_id): name for environment_id, name in component_names.items()},
             email_connection=page.email_connection_id,
+            show_outages=page.shows_outages,
             logo_url=get_public_origin() + logo_path if logo_path else None,
             url=get_page_url(organisation.slug),
         )

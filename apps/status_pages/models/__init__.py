@@ -1,6 +1,7 @@
 """Models for status updates, the status page, maintenance and subscriptions."""
 
 from apps.status_pages.models.maintenance import Maintenance, MaintenanceComponent, PendingMaintenance
+from apps.status_pages.models.outages import Outage, OutageDecision, OutageDisclosure
 from apps.status_pages.models.recipients import (
     NotifiedRecipient,
     NotifiedStatus,

@@ -13,6 +13,8 @@ class StatusPage(OrganisationRow):
     email_connection = TenantForeignKey("providers.Connection", null=True, related_name="+", db_column="mail_id")
     # When the page was upgraded to a version with start notices. Earlier incidents get none.
     start_notices_since = models.DateTimeField(null=True)
+    # NULL until an administrator decides, for a page that is older than this setting.
+    shows_outages = models.BooleanField(null=True, default=True)
     changed_at = models.DateTimeField(auto_now=True)
 
     class Meta:

@@ -1,2 +1,3 @@
 from apps.status_pages.status_page.incident_entries import list_entries
+from apps.status_pages.status_page.outage_review import get_undecided_outages, list_outage_entries
 from apps.status_pages.status_page.stakeholder_home import PastIncident

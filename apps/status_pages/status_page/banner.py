@@ -81,6 +81,14 @@ class BannerMaintenance(ResponseSchema):
         )
 
 
+class BannerOutage(ResponseSchema):
+    """An outage that the synthetic checks measure, beyond what any incident states."""
+
+    component: str
+    impact: str
+    since: PreciseTimestamp
+
+
 class Banner(ResponseSchema):
     """The current status. `notice` is a sentence that applications can display unchanged."""
 
@@ -89,6 +97,7 @@ class Banner(ResponseSchema):
     notice: str
     url: str
     incidents: list[BannerIncident]
+    outages: list[BannerOutage]
     maintenance: list[BannerMaintenance]
 
     @classmethod
@@ -103,5 +112,10 @@ class Banner(ResponseSchema):
             notice=notice,
             url=page_url,
             incidents=[BannerIncident.from_entry(entry, page_url) for entry in page.ongoing],
+            outages=[
+                BannerOutage(component=component.name, impact=component.state, since=component.outage_since)
+                for component in page.components
+                if component.outage_since
+            ],
             maintenance=[BannerMaintenance.from_model(maintenance, page_url) for maintenance in announcements],
         )

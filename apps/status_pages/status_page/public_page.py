@@ -310,11 +310,13 @@ def configure(
     intro: str,
     names: dict[UUID, str],
     email_connection: Connection | None = None,
+    shows_outages: bool | None = None,
 ) -> StatusPage:
     """Set whether the status page is public (`open`), its introduction, its components and its email connection.
 
     `names` maps the ID of each environment to show as a component to its public name. Without an email connection,
-    subscriptions are disabled. Raises ForbiddenError or InvalidInputError.
+    subscriptions are disabled. If `shows_outages` is None, that setting is kept.
+    Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
     intro = clean_multiline_text(intro, field="introduction", limit=MAX_INTRO_LENGTH, required=False)
@@ -324,6 +326,9 @@ def configure(
     page.open = open
     page.intro = intro
     page.email_connection = email_connection
+    changes_outage_setting = shows_outages not in (None, page.shows_outages)
+    if changes_outage_setting:
+        page.shows_outages = shows_outages
     page.save()
     _replace_components(organisation, names, by)
 
@@ -333,6 +338,8 @@ def configure(
         event_kind = events.PAGE_OPENED if open else events.PAGE_CLOSED
     component_list = ", ".join(names.values()) or "none"
     record_event(event_kind, page, by=by, parts=component_list)
+    if changes_outage_setting:
+        record_event(events.OUTAGE_SETTING_CHANGED, page, by=by, setting="on" if shows_outages else "off")
     return page
 
 

@@ -1,44 +1,47 @@
 """The 90-day history of status page components: each day's state and the uptime percentage.
 
-A day has data if an incident or maintenance was published for it, or if synthetic checks confirm that it was healthy.
-Uptime is the share of the monitored days with data that was not spent in a published partial or major outage.
+It counts what the page showed: the stored impact of published incidents, maintenance and recorded outages. While
+failed checks are explained by none of these and by no responder's decision, there is no percentage.
 """
 
 from __future__ import annotations
 
 import math
-from collections import Counter, defaultdict
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from functools import cached_property
 from itertools import groupby
 from uuid import UUID
 
 from django.contrib.postgres.aggregates import ArrayAgg
 from django.db.models import Exists, F, OuterRef, Q
 
-from apps.accounts.models import get_organisation_time_zone
-from apps.incidents.impact import (
-    TimeRange,
-    assess_recoveries,
-    get_open_periods,
-    list_affected_environments,
-    list_periods,
-    sum_duration,
-)
-from apps.incidents.models import Incident
+from apps.accounts.models import Organisation, get_organisation_time_zone
+from apps.health.round_queries import DailyTotal
+from apps.incidents.impact import get_open_periods, list_periods, sum_duration
+from apps.incidents.models import ImpactLevel, Incident
+from apps.incidents.page import classify_error_rate
 from apps.status_pages import status_labels
-from apps.status_pages.models import DailyCheckSummary, PublicUpdateWaiver, Update
-from apps.status_pages.status_page.components import HISTORY_DAYS, ComponentStatus
+from apps.status_pages.maintenance.calendar import MaintenanceCalendar, get_calendar
+from apps.status_pages.models import DailyCheckSummary, Outage, OutageDecision, PublicUpdateWaiver
+from apps.status_pages.status_page.components import HISTORY_DAYS, HISTORY_PERIOD, ComponentStatus
+from apps.status_pages.status_page.outages import MAX_INCIDENT_OFFSET, ReviewedOutage, load_outages
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.updates.incident_status import OUTAGE_STATES
 from apps.status_pages.updates.measured_impact import WORST_FIRST
-from apps.status_pages.updates.unannounced_incidents import SERIOUS_SEVERITIES, match_assistant_only
-from apps.timeline.models import Visibility
+from apps.status_pages.updates.unannounced_incidents import (
+    IS_FALSE_ALARM,
+    SERIOUS_SEVERITIES,
+    match_assistant_only,
+    match_published,
+)
 
 NO_DATA = "no_data"
-UNKNOWN_HEALTH = "unknown"  # prevents a day from counting as up, without disclosing why
 MEASURED_STATES = (*OUTAGE_STATES, "degraded")
+IS_FAILING_DAY = Q(failures__gt=F("requests") * F("error_threshold_percent") / 100.0)
+MIN_FAILURES_TODAY = 30  # early in a day, a few stray errors exceed any threshold
 
 
 @dataclass(frozen=True)
@@ -59,6 +62,89 @@ class Day:
     until: datetime
 
 
+def _overlaps(period: Disruption | Outage, other: Disruption | Day) -> bool:
+    return period.since < other.until and period.until > other.since
+
+
+@dataclass
+class ComponentRecord:
+    """What is stored about one component's days. No I/O."""
+
+    days: Sequence[Day]
+    published: list[Disruption] = field(default_factory=list)  # incidents and maintenance
+    unpublished: list[Disruption] = field(default_factory=list)  # serious incidents that await a decision
+    outages: list[ReviewedOutage] = field(default_factory=list)
+    checked_dates: set[date] = field(default_factory=set)
+    failing_dates: set[date] = field(default_factory=set)  # above the error threshold
+    totals: dict[date, DailyTotal] = field(default_factory=dict)  # of the days that had failures
+
+    def get_failure_share(self, day: date) -> float:
+        total = self.totals.get(day)
+        return total.failures / total.requests if total else 0.0
+
+    @cached_property
+    def measured(self) -> list[ReviewedOutage]:
+        return [row for row in self.outages if not row.outage.dates]
+
+    @cached_property
+    def unrecorded_days(self) -> list[Day]:
+        """The failing days on which there was no outage, published incident or maintenance."""
+        periods = [*self.published, *(row.outage for row in self.measured)]
+        failing = [day for day in self.days if day.date in self.failing_dates]
+        return [day for day in failing if not any(_overlaps(period, day) for period in periods)]
+
+    @cached_property
+    def day_decisions(self) -> dict[date, str]:
+        """The decision about each day that was put up for review, which is "" until there is one."""
+        return {day: row.decision for row in self.outages for day in row.outage.dates}
+
+    @cached_property
+    def unexplained_dates(self) -> set[date]:
+        dates = {day.date for day in self.unrecorded_days if not self.day_decisions.get(day.date)}
+        today = self.days[-1].date
+        return dates - {today} if today in dates and self.totals[today].failures < MIN_FAILURES_TODAY else dates
+
+    @cached_property
+    def unexplained_outages(self) -> list[Outage]:
+        return [
+            row.outage for row in self.outages if not (row.decision or row.is_shown or self._is_covered(row.outage))
+        ]
+
+    def is_announced(self, outage: Outage) -> bool:
+        return any(_overlaps(outage, period) for period in self.published)
+
+    def _is_covered(self, outage: Outage) -> bool:
+        if outage.dates:
+            return self.unexplained_dates.isdisjoint(outage.dates)
+        covered = sum_duration(self.published, outage.since, outage.until)
+        return outage.until - outage.since - covered <= (MAX_INCIDENT_OFFSET if covered else timedelta())
+
+    @cached_property
+    def disruptions(self) -> list[Disruption]:
+        """What the history shows. A NO_DATA period keeps its days from counting as up, without disclosing why."""
+        return [*self.published, *self._iter_outage_disruptions(), *self._iter_day_disruptions()]
+
+    def _iter_outage_disruptions(self) -> Iterator[Disruption]:
+        for row in self.measured:
+            if row.is_shown:
+                yield Disruption(row.outage.worst_impact, row.outage.since, row.outage.until)
+            elif row.decision != OutageDecision.FALSE_ALARM:
+                yield Disruption(NO_DATA, row.outage.since, row.outage.until)
+        for period in self.unpublished:  # if the checks measured it, its outage says when users were affected
+            if not any(_overlaps(row.outage, period) for row in self.measured):
+                yield period
+
+    def _iter_day_disruptions(self) -> Iterator[Disruption]:
+        for day in self.days:
+            decision = self.day_decisions.get(day.date)
+            if decision == OutageDecision.CONFIRMED:
+                share = self.get_failure_share(day.date)
+                impact = classify_error_rate(100 * share) or ImpactLevel.PARTIAL_OUTAGE
+                yield Disruption(impact.value, day.since, day.since + (day.until - day.since) * share)
+            elif decision != OutageDecision.FALSE_ALARM and day in self.unrecorded_days:
+                yield Disruption(NO_DATA, day.since, day.until)
+
+
 @dataclass(frozen=True)
 class DayRange:
     """Consecutive days with the same state. `offset` is the number of days since the start of the history."""
@@ -76,7 +162,7 @@ class DayRange:
 
 @dataclass(frozen=True)
 class ComponentHistory:
-    """A component with its history. `uptime_percent` is None if no monitored day has data."""
+    """A component with its history. `uptime_percent` is None if no monitored day has data, or any is unexplained."""
 
     component: ComponentStatus
     ranges: Sequence[DayRange]
@@ -98,25 +184,22 @@ class ComponentHistory:
 def list_histories(
     page: PublicPage, *, day_count: int = HISTORY_DAYS, disclosed_ids: Collection[UUID] = ()
 ) -> list[ComponentHistory]:
-    """Return the history of each of the page's components. Three queries, and more for an unpublished incident.
+    """Return the history of each of the page's components, with a constant number of queries.
 
     `disclosed_ids` are incidents that the reader may see even if they are not public.
     """
     days = _list_days(page.now, get_organisation_time_zone(page.organisation))[-day_count:]
     environment_ids = [component.environment_id for component in page.components]
-    disruptions = _get_incident_disruptions(environment_ids, days, disclosed_ids)
-    for maintenance in (*page.maintenance.in_progress, *page.maintenance.past):
-        until = min(maintenance.ends_at, maintenance.cancelled_at or page.now)
-        if until <= maintenance.starts_at:  # cancelled before it started, or only just starting
-            continue
-        for affected in maintenance.components.all():
-            disruption = Disruption("maintenance", maintenance.starts_at, until)
-            disruptions[affected.component.environment_id].append(disruption)
-    checked_dates = _get_checked_dates(environment_ids, days[0].date)
-    return [
-        _build_history(component, days, disruptions[component.environment_id], checked_dates[component.environment_id])
-        for component in page.components
-    ]
+    records = _load_records(environment_ids, days, page.maintenance, disclosed_ids)
+    return [_build_history(component, records[component.environment_id]) for component in page.components]
+
+
+def load_public_records(
+    organisation: Organisation, environment_ids: Collection[UUID], now: datetime
+) -> dict[UUID, ComponentRecord]:
+    """Return the records behind the public page's history, by environment ID."""
+    days = _list_days(now, get_organisation_time_zone(organisation))
+    return _load_records(environment_ids, days, get_calendar(organisation.pk, now, since=now - HISTORY_PERIOD), ())
 
 
 def _list_days(now: datetime, zone: tzinfo) -> list[Day]:
@@ -128,27 +211,40 @@ def _list_days(now: datetime, zone: tzinfo) -> list[Day]:
     return [Day(day, start, end) for day, start, end in zip(dates, starts, ends, strict=True)]
 
 
-def _get_incident_disruptions(
-    environment_ids: Collection[UUID], days: Sequence[Day], disclosed_ids: Collection[UUID]
-) -> dict[UUID, list[Disruption]]:
-    """Return the periods in which incidents disrupted each environment, by environment ID.
+def _load_records(
+    environment_ids: Collection[UUID],
+    days: Sequence[Day],
+    calendar: MaintenanceCalendar,
+    disclosed_ids: Collection[UUID],
+) -> dict[UUID, ComponentRecord]:
+    records = {environment_id: ComponentRecord(days) for environment_id in environment_ids}
+    _add_incidents(records, days, disclosed_ids)
+    for maintenance in (*calendar.in_progress, *calendar.past):
+        until = min(maintenance.ends_at, maintenance.cancelled_at or days[-1].until)
+        if until <= maintenance.starts_at:  # cancelled before it started, or only just starting
+            continue
+        for affected in maintenance.components.all():
+            if record := records.get(affected.component.environment_id):
+                record.published.append(Disruption("maintenance", maintenance.starts_at, until))
+    for row in load_outages(Outage.objects.filter(environment__in=environment_ids, until__gt=days[0].since)):
+        records[row.outage.environment_id].outages.append(row)
+    _add_summaries(records, days)
+    return records
 
-    `disclosed_ids` are non-public incidents that the reader may see. Any other serious one is reported as
-    UNKNOWN_HEALTH, so that its days do not count as up, unless its publication is waived. While it is open, the days
-    between its measured failures do count.
-    """
+
+def _add_incidents(records: dict[UUID, ComponentRecord], days: Sequence[Day], disclosed_ids: Collection[UUID]) -> None:
+    """`disclosed_ids` are non-public incidents that the reader may see."""
     since, now = days[0].since, days[-1].until
-    public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
     waivers = PublicUpdateWaiver.objects.filter(incident=OuterRef("pk"))
     incidents = (
         Incident.objects.unmerged()
         .filter(Q(resolved_at=None) | Q(resolved_at__gte=since))
-        .affecting_any(environment_ids)
+        .affecting_any(list(records))
         .prefetch_related("affected_environments")
         .annotate(
-            is_public=Exists(public_updates) | Q(externally_visible=True),
+            is_public=match_published(),
             # Someone decided not to publish it, or an AI assistant declared it and no one has confirmed it.
-            is_waived=Exists(waivers) | match_assistant_only(),
+            is_waived=Exists(waivers) | IS_FALSE_ALARM | match_assistant_only(),
         )
         .only(
             "organisation",
@@ -158,74 +254,56 @@ def _get_incident_disruptions(
             "resolved_at",
             "impact_history",
             "impact_changed_at",
-            "declared_at",
-            "privacy_at_risk",
         )
     )
-
     open_periods = get_open_periods(incidents)  # a reopened incident has several
-    undisclosed = [row for row in incidents if not (row.is_public or row.is_waived or row.pk in disclosed_ids)]
-    # One that began today has no other day that could count.
-    measured_failures = _get_measured_failures([row for row in undisclosed if row.started_at < days[-1].since])
-    disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
         for period in list_periods(incident, open_periods[incident.pk]):
-            is_public = incident.is_public and not period.is_internal
-            is_visible = is_public or incident.pk in disclosed_ids
-            affects_uptime = period.severity in SERIOUS_SEVERITIES and not incident.is_waived
-            until = period.until or now
-            if is_visible:
-                disruptions[period.environment_id].append(Disruption(period.impact, period.since, until))
-            elif affects_uptime:
-                for start, end in measured_failures.get((incident.pk, period.environment_id), [(period.since, until)]):
-                    disruption = Disruption(UNKNOWN_HEALTH, max(start, period.since), min(end or until, until))
-                    if disruption.since <= disruption.until:
-                        disruptions[period.environment_id].append(disruption)
-    return disruptions
+            record, until = records.get(period.environment_id), period.until or now
+            if record is None:
+                continue
+            if (incident.is_public and not period.is_internal) or incident.pk in disclosed_ids:
+                record.published.append(Disruption(period.impact, period.since, until))
+            elif period.severity in SERIOUS_SEVERITIES and not incident.is_waived:
+                record.unpublished.append(Disruption(NO_DATA, period.since, until))
 
 
-def _get_measured_failures(incidents: Sequence[Incident]) -> dict[tuple[UUID, UUID], Sequence[TimeRange]]:
-    """Return when open incidents affected users, by incident and environment ID, wherever the checks can tell."""
-    serious = [row for row in incidents if row.resolved_at is None and row.severity in SERIOUS_SEVERITIES]
-    recoveries = assess_recoveries([row for incident in serious for row in list_affected_environments(incident)])
-    return {
-        (recovery.affected.incident_id, recovery.affected.environment_id): recovery.failures
-        for recovery in recoveries
-        if recovery.blind_spot is None
-    }
-
-
-def _get_checked_dates(environment_ids: Collection[UUID], since: date) -> dict[UUID, dict[date, bool]]:
-    """Return, by environment id and date, whether that day's error rate was within that day's threshold."""
-    is_healthy = Q(failures__lte=F("requests") * F("error_threshold_percent") / 100.0)
+def _add_summaries(records: dict[UUID, ComponentRecord], days: Sequence[Day]) -> None:
+    has_failures = Q(failures__gt=0)
     rows = (
-        DailyCheckSummary.objects.filter(environment__in=environment_ids, date__gte=since)
+        DailyCheckSummary.objects.filter(environment__in=list(records), date__gte=days[0].date)
         .values_list("environment")
-        .annotate(healthy=ArrayAgg("date", filter=is_healthy), failing=ArrayAgg("date", filter=~is_healthy))
+        .annotate(
+            checked_dates=ArrayAgg("date"),
+            failing_dates=ArrayAgg("date", filter=IS_FAILING_DAY, default=[]),
+            dates=ArrayAgg("date", filter=has_failures, order_by="date", default=[]),
+            request_counts=ArrayAgg("requests", filter=has_failures, order_by="date", default=[]),
+            failure_counts=ArrayAgg("failures", filter=has_failures, order_by="date", default=[]),
+        )
     )
-    checked_dates: dict[UUID, dict[date, bool]] = defaultdict(dict)
-    for environment_id, healthy_dates, failing_dates in rows:
-        for day in healthy_dates or ():
-            checked_dates[environment_id][day] = True
-        for day in failing_dates or ():
-            checked_dates[environment_id][day] = False
-    return checked_dates
+    for environment_id, checked_dates, failing_dates, dates, request_counts, failure_counts in rows:
+        record = records[environment_id]
+        record.checked_dates, record.failing_dates = set(checked_dates), set(failing_dates)
+        record.totals = {total.day: total for total in map(DailyTotal, dates, request_counts, failure_counts)}
 
 
-def _build_history(
-    component: ComponentStatus, days: Sequence[Day], disruptions: Sequence[Disruption], checked_dates: dict[date, bool]
-) -> ComponentHistory:
-    """Compute the daily states and the uptime. `checked_dates` maps a date to whether its synthetic checks passed."""
-    today, is_working = days[-1].date, component.state == "working"
-    if is_working or today - timedelta(days=1) in checked_dates:  # today's checks may not be summarised yet
-        checked_dates = {today: is_working} | checked_dates
+def _build_history(component: ComponentStatus, record: ComponentRecord) -> ComponentHistory:
+    days, today = record.days, record.days[-1]
+    checked_dates = set(record.checked_dates)
+    # Today's checks may not be summarised yet.
+    has_outage_today = any(_overlaps(row.outage, today) for row in record.measured)
+    if component.state == "working" or has_outage_today:
+        checked_dates.add(today.date)
+    states = [_get_day_state(day, record.disruptions, is_checked=day.date in checked_dates) for day in days]
+    if today.date - timedelta(days=1) in checked_dates:
+        checked_dates.add(today.date)
 
-    states = [_get_day_state(day, disruptions, checks_passed=checked_dates.get(day.date, False)) for day in days]
     monitored_days = [
         day for day, state in zip(days, states, strict=True) if state != NO_DATA and day.date in checked_dates
     ]
-    uptime_percent = _compute_uptime(monitored_days, disruptions)
-    if component.state in MEASURED_STATES:  # the checks can raise it above the published impact, and so today's bar
+    is_explained = not (record.unexplained_dates or record.unexplained_outages)
+    uptime_percent = _compute_uptime(monitored_days, record.disruptions) if is_explained else None
+    if component.state in MEASURED_STATES:  # it may not be recorded yet
         states[-1] = min(states[-1], component.state, key=[*WORST_FIRST, NO_DATA].index)
     return ComponentHistory(component, _group_days(days, states), uptime_percent, Counter(states), len(monitored_days))
 
@@ -240,12 +318,12 @@ def _compute_uptime(days: Sequence[Day], disruptions: Sequence[Disruption]) -> f
     return math.floor(10_000 * (1 - downtime / total)) / 100
 
 
-def _get_day_state(day: Day, disruptions: Sequence[Disruption], *, checks_passed: bool) -> str:
-    """Return the day's worst state: a published disruption, else NO_DATA if its health is unknown, else "working"."""
-    states = {entry.state for entry in disruptions if entry.since <= day.until and entry.until > day.since}
-    states.add("working" if checks_passed else UNKNOWN_HEALTH)
-    worst_state = min(states, key=WORST_FIRST.index)
-    return NO_DATA if worst_state == UNKNOWN_HEALTH else worst_state
+def _get_day_state(day: Day, disruptions: Sequence[Disruption], *, is_checked: bool) -> str:
+    """Return the day's worst state: a disruption that is shown, else NO_DATA if it is unknown, else "working"."""
+    states = {entry.state for entry in disruptions if _overlaps(entry, day)}
+    if shown_states := states - {NO_DATA}:
+        return min(shown_states, key=WORST_FIRST.index)
+    return "working" if is_checked and not states else NO_DATA
 
 
 def _group_days(days: Sequence[Day], states: Sequence[str]) -> list[DayRange]:

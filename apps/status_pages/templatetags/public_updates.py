@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from django import template
+from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.incidents.impact import get_environments
 from apps.incidents.models import Incident
 from apps.status_pages.permissions import may_post_update, may_write_update
+from apps.status_pages.status_page.outages import list_current_outages
 from apps.status_pages.updates import approval, data_loss, instructions, resolution, unannounced_incidents
 from apps.status_pages.updates.posting import AUDIENCE_LABELS
 
@@ -14,6 +17,15 @@ register = template.Library()
 register.simple_tag(instructions.get_instructing_updates)
 register.simple_tag(unannounced_incidents.needs_public_decision)
 register.simple_tag(unannounced_incidents.causes_unknown_status)
+
+
+@register.simple_tag
+def shows_measured_outage(incident: Incident) -> bool:
+    """Return whether the status page shows an outage of an environment that an unpublished incident affects."""
+    if incident.externally_visible:
+        return False
+    outages = list_current_outages(get_environments(incident), timezone.now())
+    return any(row.sets_state for row in outages)
 
 
 @register.simple_tag

@@ -1,6 +1,6 @@
 """Raises the state that status pages display for an incident to what the synthetic checks measure.
 
-This is for display only. The incident's stored impact, its uptime and the REST API do not change.
+The incident's stored impact and the REST API do not change. For uptime, a raised state is recorded as an `Outage`.
 """
 
 from __future__ import annotations

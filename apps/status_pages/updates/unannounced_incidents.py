@@ -25,6 +25,14 @@ from apps.timeline.models import Event, Visibility
 
 SERIOUS_SEVERITIES = (Severity.P0, Severity.P1, Severity.P2)  # lower severities do not contradict an all-clear page
 MAX_REASON_LENGTH = 300
+# An incident that a user declared is real even if an alert that joined it was a false positive.
+IS_FALSE_ALARM = Q(detected=True, detection__confirmed=False, merged_into=None)
+
+
+def match_published() -> Q:
+    """Match incidents that are visible to customers or have a public update."""
+    public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
+    return Q(Exists(public_updates)) | Q(externally_visible=True)
 
 
 def match_assistant_only() -> Q:
@@ -71,8 +79,7 @@ def causes_unknown_status(incident: Incident) -> bool:
     if not environment_ids:
         return False
     # Published incidents and maintenance take precedence on the page.
-    has_public_update = Exists(Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC))
-    published = Incident.objects.active().filter(has_public_update | Q(externally_visible=True))
+    published = Incident.objects.active().filter(match_published())
     covered_ids = {
         row.environment_id
         for other in published.affecting_any(environment_ids).prefetch_related("affected_environments")

@@ -46,6 +46,16 @@ class StatusPageForm(EditForm):
     """Status page settings: whether it is public, its logo, and the component name of each environment."""
 
     open = forms.BooleanField(label="Make the status page public", required=False)
+    shows_outages = forms.TypedChoiceField(
+        label="Measured outages",
+        choices=[("True", "Show them automatically"), ("False", "Show “Unknown” until a responder decides")],
+        coerce=lambda value: value == "True",
+        empty_value=None,
+        required=False,
+        widget=forms.RadioSelect,
+        help_text="When a component’s public URL has failed its checks for a minute, visitors see an outage, with no "
+        "title or cause. It counts against uptime, and no email is sent.",
+    )
     intro = forms.CharField(
         label="Introduction", required=False, max_length=1000, widget=forms.Textarea(attrs={"rows": 2})
     )
@@ -77,9 +87,10 @@ class StatusPageForm(EditForm):
         has_logo: bool,
     ) -> None:
         """Add a name field per environment. `names` has the stored public component names by environment ID."""
-        super().__init__(
-            data, files, initial={"open": page.open, "intro": page.intro, "email_connection": page.email_connection_id}
-        )
+        initial = {"open": page.open, "intro": page.intro, "email_connection": page.email_connection_id}
+        if page.shows_outages is not None or not page.open:  # a public page discloses more only by explicit choice
+            initial["shows_outages"] = str(page.shows_outages is not False)
+        super().__init__(data, files, initial=initial)
         if not has_logo:
             del self.fields["remove_logo"]
 

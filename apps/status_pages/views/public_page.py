@@ -154,6 +154,8 @@ def edit_page(request: Request) -> HttpResponse:
     if form.is_valid():
         saved_page = _save_settings(request, form, form.get_component_names(environments))
         visibility = "public" if saved_page.open else "not public"
+        if saved_page.open and saved_page.shows_outages:
+            visibility += ", and shows measured outages automatically"
         messages.success(request, f"Settings saved. The status page is {visibility}.")
         return redirect("status_pages:edit_status_page")
     slug = request.organisation.slug
@@ -178,6 +180,7 @@ def _save_settings(request: Request, form: StatusPageForm, names: dict[UUID, str
         intro=data["intro"],
         names=names,
         email_connection=data["email_connection"],
+        shows_outages=data["shows_outages"],
     )
     if content := data["logo"]:
         logo.set_logo(request.organisation, content, by=request.person)

@@ -152,6 +152,8 @@ SUBJECT_REVIEW_KINDS = (
     status_events.INSTRUCTIONS_WITHDRAWN,
     status_events.MAINTENANCE_CANCELLED,
     status_events.MAINTENANCE_CHANGED,
+    status_events.OUTAGE_REVIEWED,
+    status_events.OUTAGE_SETTING_CHANGED,
     status_events.UPDATE_CORRECTED,
     webhook_events.CHANGED,
 )
