@@ -33,6 +33,17 @@ def list_measured_rounds(environment: Environment, since: datetime, until: datet
     return list(filter_measured(since, until).filter(environment=environment).order_by("at"))
 
 
+def list_rounds_since(environment: Environment, since: datetime, limit: int | None = None) -> list[ProbeRound]:
+    """Return the latest rounds, newest first, including those that measured nothing."""
+    return list(environment.probe_rounds.filter(at__gte=since).order_by("-at")[:limit])
+
+
+def find_first_pass(environment: Environment, after: datetime) -> datetime | None:
+    """Return the time of the first later round that reached the site and had no failure."""
+    passed = environment.probe_rounds.filter(at__gt=after, requests__gt=0, failures=0, edge_failure="")
+    return passed.order_by("at").values_list("at", flat=True).first()
+
+
 def has_passed_since(environment: Environment, since: datetime) -> bool:
     """Return whether any round measured something and had no failure."""
     return filter_measured(since).filter(environment=environment, failures=0).exists()

@@ -158,7 +158,7 @@ def test_page_banner_and_responder_see_the_same_outage(site, client, browser_for
     assert url in browser.get(reverse("status_pages:outages")).text
 
     assert browser.post(url, {"decision": "other"}).status_code == 422
-    assert browser.post(url, {"decision": "false_alarm"}).status_code == 302
+    assert browser.post(url, {"decision": "false_positive"}).status_code == 302
 
     assert "Status unknown: The portal" in client.get(PAGE).text
     assert Event.objects.get(kind=events.OUTAGE_REVIEWED.name).actor == ian
@@ -239,7 +239,7 @@ def test_outage_cannot_be_published_without_a_required_approval(site, environmen
     assert (outage["decision"], outage["needs_review"]) == ("not_public", False)
 
 
-@pytest.mark.parametrize("decision", ["false_alarm", "not_public"])
+@pytest.mark.parametrize("decision", ["false_positive", "not_public"])
 def test_decision_lasts_until_the_checks_recover(site, ian, decision):
     site.check(500)
     review_outage(Outage.objects.get(), by=ian, decision=OutageDecision(decision))
@@ -250,20 +250,20 @@ def test_decision_lasts_until_the_checks_recover(site, ian, decision):
     assert site.state == "major_outage"
 
 
-def test_false_alarm_does_not_cover_a_worse_failure(site, ian):
+def test_false_positive_does_not_cover_a_worse_failure(site, ian):
     site.monitor(paths=["/", "/old"])
     site.now -= timedelta(minutes=5)
     site.check({"/": 200, "/old": 404})
-    review_outage(Outage.objects.get(), by=ian, decision=OutageDecision.FALSE_ALARM)
+    review_outage(Outage.objects.get(), by=ian, decision=OutageDecision.FALSE_POSITIVE)
     site.check({"/": 500, "/old": 500}, seconds=320)
     assert site.state == "major_outage"
 
 
-@pytest.mark.parametrize("decision", ["false_alarm", "not_public"])
+@pytest.mark.parametrize("decision", ["false_positive", "not_public"])
 def test_outage_follows_the_decision_about_its_incident(site, ian, decision):
     incident = site.declare(severity="P1")
     site.check(500)
-    if decision == "false_alarm":
+    if decision == "false_positive":
         Incident.objects.update(detected=True)
         IncidentDetection.objects.create(organisation=incident.organisation, incident=incident, severity="P1")
         set_verdict(incident, by=ian, is_real=False)
@@ -311,7 +311,7 @@ def test_archiving_ends_the_outage(site):
 
 @pytest.mark.parametrize(
     ("decision", "uptime", "state"),
-    [("confirmed", 70, "partial_outage"), ("false_alarm", 100, "working"), ("not_public", 100, "no_data")],
+    [("confirmed", 70, "partial_outage"), ("false_positive", 100, "working"), ("not_public", 100, "no_data")],
 )
 def test_failing_days_withhold_the_uptime_until_they_are_reviewed(
     site, environment, browser_for, ian, decision, uptime, state

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, SEE, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import Principal, get_permissions, may_in_any_scope
 from apps.incidents.permissions import can_see_internal
 from apps.portal.navigation.usage import Feature
@@ -167,15 +167,9 @@ STATUS_PAGES = (
         "Current status",
         "/current-status/",
         COMMUNICATE,
+        other_prefixes=("/status-page/outages/",),
         feature=Feature.STATUS_PAGE,
         description="See what stakeholders read about each service.",
-    ),
-    MenuItem(
-        "Measured outages",
-        "/status-page/outages/",
-        DECLARE,
-        feature=Feature.STATUS_PAGE,
-        description="Publish or dismiss the outages that checks found.",
     ),
     MenuItem(
         "Maintenance",

@@ -34,7 +34,7 @@ class OutageResponse(rest_api.ResponseSchema):
     until: datetime | None = Field(description="Null while the outage lasts")
     dates: list[date] = Field(description="If not empty, only the total error rate of these days is known")
     impact: str = Field(description="The worst state: `partial_outage` or `major_outage`")
-    decision: str | None = Field(description="`confirmed`, `false_alarm` or `not_public`. It can be its incident's")
+    decision: str | None = Field(description="`confirmed`, `false_positive` or `not_public`. It can be its incident's")
     published: bool = Field(description="Whether the status page shows it and counts it against uptime")
     needs_review: bool = Field(description="Whether the component shows no uptime until there is a decision")
 

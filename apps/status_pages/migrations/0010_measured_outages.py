@@ -24,7 +24,7 @@ TABLES = MakeTables(
             "impact": models.CharField(max_length=20, default="partial_outage"),
             "worst_impact": models.CharField(max_length=20, default="partial_outage"),
             "disclosure": models.CharField(max_length=12, default="none"),
-            "decision": models.CharField(max_length=12, blank=True),
+            "decision": models.CharField(max_length=20, blank=True),
         },
         constraints=[
             models.CheckConstraint(condition=models.Q(until__gte=models.F("since")), name="outage_ends_after_start"),

@@ -21,7 +21,7 @@ class OutageDisclosure(models.TextChoices):
 
 class OutageDecision(models.TextChoices):
     CONFIRMED = "confirmed", "an outage"
-    FALSE_ALARM = "false_alarm", "a false alarm"
+    FALSE_POSITIVE = "false_positive", "a false positive"
     NOT_PUBLIC = "not_public", "not public"
 
 
@@ -41,7 +41,7 @@ class Outage(OrganisationRow):
     impact = models.CharField(max_length=20, default=ImpactLevel.PARTIAL_OUTAGE.value)
     worst_impact = models.CharField(max_length=20, default=ImpactLevel.PARTIAL_OUTAGE.value)
     disclosure = models.CharField(max_length=12, default=OutageDisclosure.NONE.value)
-    decision = models.CharField(max_length=12, blank=True)  # an OutageDecision
+    decision = models.CharField(max_length=20, blank=True)  # an OutageDecision
 
     class Meta:
         constraints = [

@@ -27,6 +27,7 @@ from apps.health.definition import list_paths
 from apps.health.models import Condition, ConditionKind, ProbeRound
 from apps.health.outages import is_sustained
 from apps.health.probes import list_signed_in_paths
+from apps.health.round_queries import find_first_pass, list_rounds_since
 from apps.health.samples import MAX_WINDOW, find_streak_start, get_failure_rates, get_max_failure_gap, is_stale
 from apps.incidents.impact import list_affected_environments
 from apps.incidents.models import Incident
@@ -117,10 +118,10 @@ def _record_outage(environment: Environment) -> None:
 
 
 def _is_same_outage(outage: Outage, observation: Observation) -> bool:
-    """A false alarm can last for days, as with a removed page, so it does not cover a worse failure."""
+    """A false positive can last for days, as with a removed page, so it does not cover a worse failure."""
     if WORST_FIRST.index(observation.impact) < WORST_FIRST.index(outage.worst_impact):
         (reviewed,) = load_outages(Outage.objects.filter(pk=outage.pk))
-        if reviewed.decision == OutageDecision.FALSE_ALARM:
+        if reviewed.decision == OutageDecision.FALSE_POSITIVE:
             return False
     return bool(outage.decision) or outage.disclosure == observation.disclosure
 
@@ -136,10 +137,7 @@ def _extend(outage: Outage, observation: Observation) -> None:
 def _end(outage: Outage, *, has_recovered: bool) -> None:
     """A recovery is dated at its first passing check."""
     if has_recovered:
-        passed = outage.environment.probe_rounds.filter(
-            at__gt=outage.until, requests__gt=0, failures=0, edge_failure=""
-        )
-        outage.until = passed.order_by("at").values_list("at", flat=True).first() or outage.until
+        outage.until = find_first_pass(outage.environment, outage.until) or outage.until
     outage.is_ongoing = False
     outage.save(update_fields=["until", "is_ongoing"])
 
@@ -155,8 +153,7 @@ def _observe(
     if latest and not ongoing:
         bounds.append(latest.until + timedelta.resolution)
     earliest = max(filter(None, bounds))
-    rounds = environment.probe_rounds.filter(at__gte=earliest).order_by("-at")
-    recent = list(rounds[:MAX_RECENT_ROUNDS])
+    recent = list_rounds_since(environment, earliest, MAX_RECENT_ROUNDS)
     if not recent:
         return None
 
@@ -171,7 +168,7 @@ def _observe(
     if is_public_failure and streak and streak.impact and (streak.is_sustained or was_sustained):
         impact = min(streak.impact, raised_impact or streak.impact, key=WORST_FIRST.index)
         if ongoing is None and len(recent) == MAX_RECENT_ROUNDS:  # it may have begun before those
-            streak = _find_streak(environment, list(rounds), private_paths, now) or streak
+            streak = _find_streak(environment, list_rounds_since(environment, earliest), private_paths, now) or streak
         if _may_show(environment, incidents, published):
             return Observation(streak, impact, OutageDisclosure.AUTOMATIC)
         if not raised_impact:

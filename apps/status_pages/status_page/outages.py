@@ -20,7 +20,7 @@ from apps.status_pages import events
 from apps.status_pages.models import Outage, OutageDecision, OutageDisclosure
 from apps.status_pages.permissions import may_review_outage
 from apps.status_pages.updates.approval import UPDATE_REQUEST_KIND, get_required_approval
-from apps.status_pages.updates.unannounced_incidents import IS_FALSE_ALARM, match_published
+from apps.status_pages.updates.unannounced_incidents import IS_FALSE_POSITIVE, match_published
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
 
@@ -42,7 +42,7 @@ class ReviewedOutage:
 
     @property
     def is_dismissed(self) -> bool:
-        return self.decision in (OutageDecision.FALSE_ALARM, OutageDecision.NOT_PUBLIC)
+        return self.decision in (OutageDecision.FALSE_POSITIVE, OutageDecision.NOT_PUBLIC)
 
     @property
     def sets_state(self) -> bool:
@@ -75,7 +75,7 @@ def _list_dismissed_incidents(outages: Sequence[Outage]) -> list[Incident]:
         incidents.exclude(resolved_at__lt=outages[0].since)
         .exclude(merged_into__in=Incident.objects.filter(match_published()))
         .annotate(is_not_public=match_not_public())
-        .filter(Q(is_not_public=True) | IS_FALSE_ALARM)
+        .filter(Q(is_not_public=True) | IS_FALSE_POSITIVE)
         .select_related("public_update_waiver")
         .prefetch_related("affected_environments")
     )
@@ -89,7 +89,7 @@ def _find_incident_decision(outage: Outage, incidents: Sequence[Incident]) -> st
         if incident.is_not_public:  # type: ignore[attr-defined]  # an annotation
             decision, latest_start = OutageDecision.NOT_PUBLIC, incident.public_update_waiver.created_at
         else:
-            decision, latest_start = OutageDecision.FALSE_ALARM, incident.declared_at
+            decision, latest_start = OutageDecision.FALSE_POSITIVE, incident.declared_at
         latest_start = min(filter(None, [latest_start + MAX_INCIDENT_OFFSET, incident.resolved_at]))
         overlaps = outage.since <= latest_start and (outage.is_ongoing or outage.until >= incident.started_at)
         if overlaps and outage.environment_id in get_environment_ids(incident):

@@ -32,7 +32,7 @@ from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.updates.incident_status import OUTAGE_STATES
 from apps.status_pages.updates.measured_impact import WORST_FIRST
 from apps.status_pages.updates.unannounced_incidents import (
-    IS_FALSE_ALARM,
+    IS_FALSE_POSITIVE,
     SERIOUS_SEVERITIES,
     match_assistant_only,
     match_published,
@@ -128,7 +128,7 @@ class ComponentRecord:
         for row in self.measured:
             if row.is_shown:
                 yield Disruption(row.outage.worst_impact, row.outage.since, row.outage.until)
-            elif row.decision != OutageDecision.FALSE_ALARM:
+            elif row.decision != OutageDecision.FALSE_POSITIVE:
                 yield Disruption(NO_DATA, row.outage.since, row.outage.until)
         for period in self.unpublished:  # if the checks measured it, its outage says when users were affected
             if not any(_overlaps(row.outage, period) for row in self.measured):
@@ -141,7 +141,7 @@ class ComponentRecord:
                 share = self.get_failure_share(day.date)
                 impact = classify_error_rate(100 * share) or ImpactLevel.PARTIAL_OUTAGE
                 yield Disruption(impact.value, day.since, day.since + (day.until - day.since) * share)
-            elif decision != OutageDecision.FALSE_ALARM and day in self.unrecorded_days:
+            elif decision != OutageDecision.FALSE_POSITIVE and day in self.unrecorded_days:
                 yield Disruption(NO_DATA, day.since, day.until)
 
 
@@ -244,7 +244,7 @@ def _add_incidents(records: dict[UUID, ComponentRecord], days: Sequence[Day], di
         .annotate(
             is_public=match_published(),
             # Someone decided not to publish it, or an AI assistant declared it and no one has confirmed it.
-            is_waived=Exists(waivers) | IS_FALSE_ALARM | match_assistant_only(),
+            is_waived=Exists(waivers) | IS_FALSE_POSITIVE | match_assistant_only(),
         )
         .only(
             "organisation",

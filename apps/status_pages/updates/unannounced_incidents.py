@@ -26,7 +26,7 @@ from apps.timeline.models import Event, Visibility
 SERIOUS_SEVERITIES = (Severity.P0, Severity.P1, Severity.P2)  # lower severities do not contradict an all-clear page
 MAX_REASON_LENGTH = 300
 # An incident that a user declared is real even if an alert that joined it was a false positive.
-IS_FALSE_ALARM = Q(detected=True, detection__confirmed=False, merged_into=None)
+IS_FALSE_POSITIVE = Q(detected=True, detection__confirmed=False, merged_into=None)
 
 
 def match_published() -> Q:

@@ -35,6 +35,7 @@ MODELS = {
     "notes": "incidents.Note",
     "notification-rules": "status_pages.Route",
     "on-call-overrides": "accounts.OnCallOverride",
+    "outages": "status_pages.Outage",
     "pages": "paging.Page",
     "pending-acknowledgements": "approvals.PendingAcknowledgement",
     "pending-updates": "status_pages.PendingUpdate",
