@@ -167,6 +167,7 @@ STATUS_PAGES = (
         "Current status",
         "/current-status/",
         COMMUNICATE,
+        other_prefixes=("/status-page/outages/",),
         feature=Feature.STATUS_PAGE,
         description="See what stakeholders read about each service.",
     ),
