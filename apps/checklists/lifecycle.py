@@ -50,10 +50,11 @@ def create_checklist(
     """Create a checklist for an incident, usually when its rollback ends.
 
     Each item is `{text, role?, owner?, due_at?, hint?, kind?, reference?}`. A title that a user wrote needs a `key`.
-    Idempotent: an existing checklist with this key and title is returned, so a retried task creates no duplicate.
+    Idempotent: an existing checklist with this key, or else this title, is returned, so a retry creates no duplicate.
     """
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)  # lock against concurrent duplicates
-    if existing := Checklist.objects.filter(incident=incident, rollback_id=rollback_id, key=key, title=title).first():
+    checklists = Checklist.objects.filter(incident=incident, rollback_id=rollback_id, key=key)
+    if existing := (checklists if key else checklists.filter(title=title)).first():
         return existing
     checklist = Checklist.objects.create(
         organisation_id=incident.organisation_id,

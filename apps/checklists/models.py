@@ -27,7 +27,7 @@ class Checklist(OrganisationRow):
     kind = models.CharField(max_length=20, default=ChecklistKind.GENERAL.value, db_default="general")
     # Tells lists with the same title apart, as in "checklists[1]". Empty if the title cannot repeat.
     key = models.CharField(max_length=40, blank=True, default="", db_default="")
-    title = models.CharField(max_length=200)
+    title = models.TextField()
     position = models.PositiveSmallIntegerField(default=0)
     created_at = models.DateTimeField(auto_now_add=True)
 
@@ -61,7 +61,7 @@ class Item(OrganisationRow):
 
     checklist = TenantForeignKey(Checklist, related_name="items", on_delete=models.CASCADE)
     position = models.PositiveSmallIntegerField()
-    text = models.CharField(max_length=500)
+    text = models.TextField()
     hint = models.CharField(max_length=500, blank=True)
     role = models.CharField(max_length=60, blank=True)
     owner = TenantForeignKey("accounts.Person", null=True, related_name="+", db_index=False)  # the assignee

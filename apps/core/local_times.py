@@ -62,6 +62,14 @@ def resolve_local_time(
     )
 
 
+def format_zoned_time(local_time: datetime) -> str:
+    """Format a time in its own zone, for text that is read later or elsewhere: `19 Aug 2026, 09:00 AEST`."""
+    zone_name = f"{local_time:%Z}"
+    if zone_name[:1] in "+-":  # a zone without an abbreviation is named by its offset, such as "+04"
+        zone_name = f"UTC{zone_name}"
+    return f"{local_time.day} {local_time:%b %Y, %H:%M} {zone_name}"
+
+
 class LocalDateTimeField(forms.DateTimeField):
     """A date and time in the zone in which the form was rendered; see `apps.web.request_zone`.
 

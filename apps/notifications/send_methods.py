@@ -33,6 +33,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.sdk.shortening import fit_message
 
 MAX_PHONE_ATTEMPTS = 2
 
@@ -58,6 +59,7 @@ def add_optional_parameters(provider: Provider, call: ActionCall, **values: str)
 def get_call_method(provider: Provider, connection: Connection, call: ActionCall) -> SendMethod:
     """Return the method that makes a provider call, or one that rejects it if the call is invalid."""
     config = load_config(connection)
+    call = fit_message(provider, call)
     if problems := provider.validate_action(call):
         return reject(problems[0])
 

@@ -11,40 +11,44 @@ from apps.accounts.permission_codes import CHECK_OFF_ITEMS, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.approvals.rules import is_team_of_one
 from apps.checklists import lifecycle
-from apps.checklists.lifecycle import MAX_ITEM_LENGTH
 from apps.checklists.models import Item, ItemKind
 from apps.checklists.states import NOT_APPLICABLE, OPEN
 from apps.core.clock import database_now
 from apps.people.on_call import business_days_after
 from apps.playbooks import events as playbook_events
 from apps.playbooks import lifecycle as playbook_lifecycle
-from apps.playbooks.definition import ChecklistItem, Definition
+from apps.playbooks.definition import (
+    DOCUMENTATION_CHECKLIST_TITLE,
+    ChecklistItem,
+    Definition,
+    iter_nested_names,
+    render_free_text,
+)
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.proposal_input import build_checklist_values, load_proposal_input
 from apps.rollbacks.states import FINAL_STATES, StepKind, StepState
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
-DOCUMENTATION_CHECKLIST_TITLE = "Post-rollback checklist"
-
 
 def open_checklists(run: Rollback, phase: str) -> None:
     """Open the playbook's checklists for one `phase` of the run: "before", "during" or "after"."""
-    ended_at = database_now() if phase == "after" else None  # due dates count from the end of the run
+    opened_at = database_now()
     for index, checklist in enumerate(get_definition(run.revision).checklists):
         if checklist.when == phase:
             open_checklist(
-                run, checklist.title, build_items(run, checklist.items, ended_at), key=f"checklists[{index}]"
+                run, checklist.title, build_items(run, checklist.items, opened_at), key=f"checklists[{index}]"
             )
 
 
 def open_documentation_checklist(run: Rollback) -> None:
     """Open the checklist of places to document the run, plus a review item if the playbook has an owner."""
     definition = get_definition(run.revision)
-    items = [{"text": place[:MAX_ITEM_LENGTH]} for place in definition.documentation_tasks]
+    items = [{"text": place} for place in definition.documentation_tasks]
     # The item hands the review to the owner. A team of one has no one to hand it to.
     if definition.owner and not is_team_of_one(run.organisation_id):
         items.append(_build_review_item(run, definition))
@@ -58,10 +62,15 @@ def record_playbook_use(run: Rollback) -> None:
 
 
 def open_checklist(run: Rollback, title: str, items: Sequence[Mapping[str, object]], *, key: str = "") -> None:
-    """Open a checklist on the run's incident, unless it is empty or no one attends the run. Idempotent."""
+    """Fill and open a checklist on the run's incident, unless it is empty or no one attends the run. Idempotent."""
     if items and not run.is_unattended_drill and run.purpose.affects_recovery:
+        has_placeholders = any(iter_nested_names([title, *(item["text"] for item in items)]))
+        values = build_checklist_values(load_proposal_input(run)) if has_placeholders else {}
+        items = [{**item, "text": render_free_text(str(item["text"]), values)} for item in items]
         assigned_items = _assign_unstaffed_items(run, items)
-        lifecycle.create_checklist(run.incident, run.pk, title, assigned_items, by=SYSTEM, key=key)
+        lifecycle.create_checklist(
+            run.incident, run.pk, render_free_text(title, values), assigned_items, by=SYSTEM, key=key
+        )
 
 
 def _assign_unstaffed_items(run: Rollback, items: Sequence[Mapping[str, object]]) -> Sequence[Mapping[str, object]]:
@@ -83,7 +92,7 @@ def _find_default_owner(run: Rollback) -> Person | None:
     return None
 
 
-def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetime | None) -> list[dict[str, object]]:
+def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetime) -> list[dict[str, object]]:
     """Convert playbook items to checklist items, with due dates counted from `due_from`.
 
     An item is omitted if the step that verifies it has already passed.
@@ -93,7 +102,7 @@ def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetim
         {
             "text": item.text,
             "role": item.role,
-            "due_at": _get_due_at(run, item, due_from) if due_from else None,
+            "due_at": _get_due_at(run, item, due_from),
             "kind": ItemKind.STEP if item.verified_by else ItemKind.MANUAL,
             "reference": item.verified_by,
         }
@@ -159,7 +168,7 @@ def _build_review_item(run: Rollback, definition: Definition) -> dict[str, str]:
     owner_note = f" Owner: {definition.owner}." if definition.owner and role is None else ""
     text = f"Review revision {run.revision.number} of the playbook “{definition.name}” for gaps and errors.{owner_note}"
     return {
-        "text": text[:MAX_ITEM_LENGTH],
+        "text": text,
         "role": role.slug if role else "",
         "kind": ItemKind.PLAYBOOK_REVIEW,
         "reference": run.revision.playbook.slug,

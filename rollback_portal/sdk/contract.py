@@ -29,6 +29,7 @@ from rollback_portal.sdk.declarations import (
     ResourceKind,
     Reversibility,
     Risk,
+    ValueFormat,
     validate_measurement,
     validate_parameters,
 )
@@ -82,6 +83,7 @@ __all__ = [
     "ResourceKind",
     "Reversibility",
     "Risk",
+    "ValueFormat",
     "Verification",
     "VerificationStatus",
     "always_permitted",

@@ -70,6 +70,17 @@ class ResourceKind(StrEnum):
     SERVICE = "service"  # of a Compose project
 
 
+class ValueFormat(StrEnum):
+    """Where a playbook placeholder's value goes, which decides how it is written. Machines get times in UTC."""
+
+    TEXT = "text"  # for people: times are local, with a date
+    MESSAGE = "message"  # text in a chat, SMS or page, which is shortened until `validate_action` accepts it
+    URL = "url"  # percent-encoded, unless the value is the whole path or the start of the URL
+    JSON = "json"  # keys are filled too
+    ARGUMENT = "argument"  # for a command that runs without a shell, so it is not quoted
+    VALUE = "value"  # unchanged; the adapter encodes it for its API
+
+
 @dataclass(frozen=True)
 class Field:
     """One setting or credential of a connection, from which its form field is generated.
@@ -108,6 +119,9 @@ class Parameter:
 
     `kind` is text, list (of strings), number, yes_no, time (RFC 3339 with a time zone), json or choice (one of
     `choices`).
+
+    `value_format` defaults to `JSON` for that kind, and otherwise to `VALUE`. `member_formats` overrides it for members
+    of an object.
     """
 
     name: str
@@ -118,6 +132,8 @@ class Parameter:
     choices: tuple[str, ...] = ()
     is_backup: bool = False  # the value is a backup that the provider lists
     resource: ResourceKind | None = None  # what the value identifies; `is_backup` implies BACKUP
+    value_format: ValueFormat | None = None
+    member_formats: Mapping[str, ValueFormat] = field(default_factory=dict, hash=False)
 
     def get_error(self, value: Any) -> str:
         """Return an error message if `value` is invalid for this parameter, otherwise ""."""

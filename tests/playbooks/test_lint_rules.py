@@ -50,7 +50,7 @@ FLAGGED_CASES = [
     ("approvals: {all_of: [cto]}\ndescription: <PLACEHOLDER>", "looks_unresolved", 5),
     ("inputs:\n  share: {title: Share, kind: number, default: about 5}", "wrong_default", 5),
     ("inputs:\n  moment: {title: Moment, kind: time, default: yesterday}", "wrong_default", 5),
-    (f"records:\n  - {'Tell it. ' * 60}", "cut_short", 5),
+    ("records:\n  - Record {target.verson}", "unfilled_placeholder", 5),
     # approvals
     ("approvals:\n  all_of: [cto]\n  by_severity:\n    P0: {all_of: []}", "nobody_agrees", 7),
     (

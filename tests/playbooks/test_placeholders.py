@@ -8,12 +8,11 @@ from hypothesis import strategies as st
 
 from apps.playbooks.definition.placeholders import (
     PLACEHOLDER_TYPES,
-    MissingPlaceholderError,
     escape_braces,
     get_name_error,
     iter_names,
-    substitute,
 )
+from apps.playbooks.definition.rendering import MissingPlaceholderError, substitute
 
 VALUES = {
     "release.version": "v2.31.0",

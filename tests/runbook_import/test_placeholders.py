@@ -9,7 +9,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.placeholders import substitute
+from apps.playbooks.definition.rendering import substitute
 from apps.playbooks.file_format.inputs import resolve_inputs
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.linter.linter import build_report

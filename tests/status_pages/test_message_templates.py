@@ -53,6 +53,7 @@ def test_template_is_rendered_and_marks_missing_values(incident, environment, pu
 
 def test_template_fills_incident_and_organisation_placeholders(incident, environment):
     content = CONTENT.replace("({rollback.url})", "{organisation.name}: {incident.summary} {release.flags}")
+    content = content.replace("audience: public", "audience: stakeholder")
     lifecycle.publish(
         lifecycle.create_draft(environment.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1"
     )
@@ -110,3 +111,52 @@ def test_different_templates_with_the_same_name_are_both_offered(incident, publi
     lifecycle.publish(lifecycle.create_draft(incident.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1")
     assert [template.name for template in list_templates(incident)] == ["Started", "Public", "Public (other)"]
     assert "restoring data" in render_template(incident, "Public (other)").text
+
+
+def test_typed_placeholders_are_filled_and_other_braces_stay(api_client_for, ian, incident):
+    literal = '{"a": 1} /users/{id} {{name}} {user.name}'
+    client, name = api_client_for(ian), incident.service.name
+    body = {
+        "audience": "public",
+        "text": "{incident.affected} fails: " + literal,
+        "instructions": "Avoid {service.name}",
+    }
+    update = client.post(f"/incidents/{incident.pk}/updates", body).json()
+    assert (update["text"], update["instructions"]) == (f"{name} fails: {literal}", f"Avoid {name}")
+    assert (
+        client.put(f"/updates/{update['id']}", {"text": "{service.name} is slow"}).json()["text"] == f"{name} is slow"
+    )
+
+
+@pytest.mark.parametrize(
+    ("audience", "name", "status"),
+    [
+        ("internal", "incident.summary", 201),
+        ("stakeholder", "incident.summary", 422),
+        ("public", "incident.summary", 422),
+        ("internal", "incident.afected", 422),
+        ("internal", "rollback.url", 422),
+    ],
+)
+def test_typed_placeholder_needs_a_value_that_the_audience_may_see(
+    api_client_for, ian, incident, audience, name, status
+):
+    incident.summary = "The password leaked."
+    incident.save()
+    response = api_client_for(ian).post(
+        f"/incidents/{incident.pk}/updates", {"audience": audience, "text": f"{{{name}}}"}
+    )
+    assert (response.status_code, response.json().get("missing", [name])) == (status, [name])
+
+
+def test_template_withholds_internal_values_from_the_public(api_client_for, ian, incident, environment):
+    content = CONTENT + '  - {name: Cause, text: "{incident.title}: {incident.summary}"}'
+    lifecycle.publish(
+        lifecycle.create_draft(environment.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1"
+    )
+    incident.title, incident.summary = "{service.name} is shown", "The password leaked."
+    incident.save()
+    client, path = api_client_for(ian), f"/incidents/{incident.pk}/updates"
+    assert client.post(path, {"audience": "public", "template": "Cause"}).json()["missing"] == ["incident.summary"]
+    update = client.post(path, {"audience": "internal", "template": "Cause"}).json()
+    assert update["text"] == "{service.name} is shown: The password leaked."

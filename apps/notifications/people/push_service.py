@@ -16,6 +16,7 @@ from apps.notifications.people.preferences import is_in_quiet_hours
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
+from rollback_portal.sdk.shortening import shorten_text
 
 TTL_SECONDS = 3600  # retention for an offline device; any later is too late
 MAX_BODY_LENGTH = 600  # characters, up to four bytes each
@@ -88,7 +89,7 @@ def _build_payload(notification: Notification, url: str, is_silent: bool) -> byt
     """Build the JSON payload for the service worker, including the path for its display receipt."""
     payload = {
         "title": notification.subject or notification.text.partition("\n")[0],
-        "body": notification.text[:MAX_BODY_LENGTH],
+        "body": shorten_text(notification.text, MAX_BODY_LENGTH),
         "url": url or get_tracking_url(notification),
         "receipt": get_receipt_path(notification),
         "tag": str(notification.approval_request_id or notification.pk),

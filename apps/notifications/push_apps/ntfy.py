@@ -23,6 +23,7 @@ from apps.notifications.push_apps.base import (
 from rollback_portal.sdk.http_client import Request, Response
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.shortening import shorten_text
 
 PUBLIC_HOST = "ntfy.sh"
 RESERVED_MESSAGES = 100  # of its 250 a day; clearing an answered page takes one too
@@ -94,7 +95,7 @@ class Ntfy(PushApp):
             "topic": self.topic,
             "sequence_id": message.id,  # a retry replaces the earlier notification
             "title": message.title,
-            "message": message.text[:MAX_TEXT_LENGTH],
+            "message": shorten_text(message.text, MAX_TEXT_LENGTH),
             "priority": PRIORITIES[message.urgency],
             "click": message.url,
             "actions": [{"action": "view", "label": message.url_label, "url": message.url, "clear": True}],

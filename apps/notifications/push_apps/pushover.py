@@ -14,6 +14,7 @@ from django.utils import timezone
 from apps.notifications.push_apps.base import PushApp, PushMessage, Quota, Urgency, fetch_usage
 from rollback_portal.sdk.http_client import Request, Response
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.shortening import shorten_text
 
 API_URL = "https://api.pushover.net/1"
 RESERVED_MESSAGES = 500  # of an account's monthly quota
@@ -63,7 +64,7 @@ class Pushover(PushApp):
         parameters: dict[str, str | int] = {
             "user": self.user_key,
             "title": message.title,
-            "message": message.text[:MAX_TEXT_LENGTH],
+            "message": shorten_text(message.text, MAX_TEXT_LENGTH),
             "priority": PRIORITIES[message.urgency],
             "url": message.url,
             "url_title": message.url_label,

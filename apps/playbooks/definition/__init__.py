@@ -6,6 +6,11 @@ from apps.playbooks.definition.approval_rule import (
     is_restore,
 )
 from apps.playbooks.definition.catalogue import Catalogue, get_installed_catalogue
+from apps.playbooks.definition.checklist_preview import (
+    DOCUMENTATION_CHECKLIST_TITLE,
+    list_checklists,
+    preview_checklists,
+)
 from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPTIONS, Condition
 from apps.playbooks.definition.drill_dates import add_drill_interval, can_run_in, get_next_drill_date
 from apps.playbooks.definition.durations import DEFAULT_CHECK_SECONDS, DEFAULT_MANUAL_SECONDS, estimate_step_seconds
@@ -28,15 +33,15 @@ from apps.playbooks.definition.effects import (
     reverts_configuration,
     starts_service,
 )
-from apps.playbooks.definition.guidance import ChecklistItem, Message, Targets, Trigger
+from apps.playbooks.definition.guidance import Checklist, ChecklistItem, Message, Targets, Trigger
 from apps.playbooks.definition.placeholders import (
+    INTERNAL_PLACEHOLDERS,
     PLACEHOLDER_LABELS,
-    MissingPlaceholderError,
     escape_braces,
+    escape_reserved,
     iter_names,
     iter_nested_names,
-    substitute,
-    substitute_known,
+    to_template,
 )
 from apps.playbooks.definition.playbook import (
     MESSAGE_ROLES,
@@ -51,6 +56,17 @@ from apps.playbooks.definition.playbook import (
     PromotionStep,
     Stage,
     Step,
+)
+from apps.playbooks.definition.rendering import (
+    RenderError,
+    describe_unset,
+    format_value,
+    is_blank,
+    render_free_text,
+    render_parameters,
+    render_text,
+    substitute,
+    substitute_known,
 )
 from apps.playbooks.definition.step_comparison import (
     GENERIC_HTTP_PROVIDER,

@@ -103,7 +103,7 @@ class Targets:
 
 @dataclass(frozen=True)
 class ChecklistItem:
-    """One checklist item. Due times are counted from the end of the run.
+    """One checklist item. Due times are counted from when its checklist opens.
 
     The item is checked off, or omitted from a later checklist, once the step named in `verified_by` succeeds.
     """

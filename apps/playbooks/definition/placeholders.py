@@ -1,4 +1,4 @@
-"""Substitutes placeholders such as `{release.version}`. The names are a fixed list, and nothing is evaluated.
+"""Finds placeholders such as `{release.version}`. The names are a fixed list, and nothing is evaluated.
 
 `release` is the release being rolled back, `previous` the deployment that is live before the run, and `target` the one
 that the run switches to. `{{release.version}}` escapes to the literal `{release.version}`. The braces of shell
@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from difflib import get_close_matches
-from typing import Any
 
 TEXT, LIST = "text", "list"
 PLACEHOLDER_DESCRIPTIONS: Mapping[str, str] = {
@@ -39,7 +38,7 @@ PLACEHOLDER_DESCRIPTIONS: Mapping[str, str] = {
     "rollback.requester": "Who proposed the rollback",
     "playbook.name": "Playbook name",
     "playbook.update_cadence_minutes": "Minutes between status updates",
-    "time.now": "Time of sending (messages only)",
+    "time.now": "Time of sending (messages and checklists only)",
     "now.error_rate": "Current error rate (message templates only)",
 }
 # The label printed for each placeholder, so that a reader can fill it in manually.
@@ -73,6 +72,11 @@ PLACEHOLDER_LABELS = {
 PLACEHOLDER_TYPES: Mapping[str, str] = {**dict.fromkeys(PLACEHOLDER_DESCRIPTIONS, TEXT), "release.flags": LIST}
 MEASURED_PLACEHOLDERS = frozenset({"now.error_rate"})  # read while a message is composed; not for steps
 SEND_TIME_PLACEHOLDERS = frozenset({"time.now", *MEASURED_PLACEHOLDERS})  # known only at send time; never in a plan
+# A public update never discloses these.
+INTERNAL_PLACEHOLDERS = frozenset(
+    {f"{prefix}.{name}" for prefix in ("release", "previous", "target") for name in ("reference", "commit")}
+    | {"release.flags", "incident.summary", "rollback.url", "rollback.requester", "playbook.name"}
+)
 _BRACES_RE = re.compile(r"\{\{(?P<escaped>[ \w.\[\]!:-]{1,80})\}\}|\{(?P<name>[ \w.\[\]!:-]{1,80})\}")
 _NAMESPACES = "|".join(sorted({name.partition(".")[0] for name in PLACEHOLDER_TYPES} | {"inputs"}))
 # Meant as a placeholder, and therefore reported if it is unknown: `{target.verison}`, `{target_version}`.
@@ -82,23 +86,14 @@ _GO_ACTION_RE = re.compile(r" +\.|\.[A-Z]| *[^ ]+ +[^ ]")  # {{ .name }}, {{.Nam
 _GO_TEMPLATE_RE = re.compile(r"-template\b|\{\{-? ?(?:if|range|with) ")
 
 
-class MissingPlaceholderError(Exception):
-    """Placeholders have no value in this context. `names` lists them in order of appearance."""
-
-    def __init__(self, names: Collection[str]) -> None:
-        self.names = tuple(names)
-        joined_names = ", ".join(f"{{{name}}}" for name in self.names)
-        super().__init__(f"No value is available for {joined_names}.")
-
-
 def iter_names(template: str) -> Iterator[str]:
     """Yield every placeholder name in a string as written, whether or not it is known."""
-    return (match["name"] for match in _scan(template) if match["name"])
+    return (match["name"] for match in scan(template) if match["name"])
 
 
 def iter_escapes(template: str) -> Iterator[re.Match[str]]:
     """Yield every `{{text}}` that is rendered as `{text}`. The group `escaped` is the text."""
-    return (match for match in _scan(template) if match["escaped"])
+    return (match for match in scan(template) if match["escaped"])
 
 
 def escape_braces(text: str) -> str:
@@ -107,11 +102,12 @@ def escape_braces(text: str) -> str:
 
 
 def iter_nested_names(value: object) -> Iterator[str]:
-    """Yield every placeholder name in the strings of a nested structure of mappings, lists and scalars."""
+    """Yield every placeholder name in the strings and keys of a nested structure of mappings, lists and scalars."""
     if isinstance(value, str):
         yield from iter_names(value)
     elif isinstance(value, Mapping):
-        for child in value.values():
+        for key, child in value.items():
+            yield from (name for name in iter_names(str(key)) if is_reserved(name))
             yield from iter_nested_names(child)
     elif isinstance(value, (list, tuple)):
         for child in value:
@@ -132,26 +128,27 @@ def get_name_error(name: str, inputs: Collection[str]) -> str:
     return f"Unknown placeholder {{{name}}}.{hint} Use double braces for literal text."
 
 
-def substitute(template: object, values: Mapping[str, object]) -> Any:
-    """Return the template with its placeholders replaced from `values`, keyed by full name (`release.flags`).
-
-    A string that consists of a single placeholder becomes the value itself, so a list stays a list and is spliced into
-    a surrounding list. Within a longer string, lists are joined with ", ". Mappings and lists are processed
-    recursively. Raises `MissingPlaceholderError` for a value that is missing or None.
-    """
-    missing = [name for name in iter_nested_names(template) if values.get(name) is None]
-    if missing:
-        raise MissingPlaceholderError(tuple(dict.fromkeys(missing)))
-    return _fill(template, values)
+def is_reserved(name: str) -> bool:
+    """Return whether `{name}` is a placeholder, or a misspelling of one, even in text that may quote code."""
+    name = name.strip()
+    return bool(re.match(rf"(?:{_NAMESPACES})\.", name) or get_close_matches(name, PLACEHOLDER_TYPES, cutoff=0.85))
 
 
-def substitute_known(template: object, values: Mapping[str, object]) -> Any:
-    """Like `substitute`, but keep a placeholder that has no value."""
-    unknown = {name: f"{{{name}}}" for name in iter_nested_names(template) if values.get(name) is None}
-    return _fill(template, {**values, **unknown})
+def to_template(text: str) -> str:
+    """Return the template for free text, such as a checklist item, in which only reserved names are placeholders."""
+    return _replace(text, lambda match: match[0] if _is_reserved_match(match) else f"{{{match[0]}}}")
 
 
-def _scan(template: str) -> Iterator[re.Match[str]]:
+def escape_reserved(text: str) -> str:
+    """Return the free text that renders as `text`, so that rendered text is not filled a second time."""
+    return _replace(text, lambda match: f"{{{match[0]}}}" if _is_reserved_match(match) else match[0])
+
+
+def _is_reserved_match(match: re.Match[str]) -> bool:
+    return is_reserved(match["name"] or match["escaped"])
+
+
+def scan(template: str) -> Iterator[re.Match[str]]:
     """Yield each `{placeholder}` and `{{escaped literal}}`, skipping the braces of shell, GitHub or Go syntax."""
     for line in re.finditer(r".+", template):
         is_go_template = bool(_GO_TEMPLATE_RE.search(line.group()))
@@ -199,40 +196,7 @@ def _replace(template: str, render: Callable[[re.Match[str]], str]) -> str:
     """Replace each placeholder and escape in the template with the result of `render`."""
     parts = []
     end = 0
-    for match in _scan(template):
+    for match in scan(template):
         parts += [template[end : match.start()], render(match)]
         end = match.end()
     return "".join(parts) + template[end:]
-
-
-def _fill(template: object, values: Mapping[str, object]) -> object:
-    """Substitute placeholders recursively in strings, mappings and lists."""
-    if isinstance(template, str):
-        first_match = next(_scan(template), None)
-        if first_match and first_match["name"] and first_match.group() == template:
-            # The whole string is one placeholder, so the value keeps its type.
-            value = values[first_match["name"]]
-            return list(value) if isinstance(value, (list, tuple)) else value
-        return _replace(template, lambda match: _render_match(match, values))
-    if isinstance(template, Mapping):
-        return {key: _fill(child, values) for key, child in template.items()}
-    if isinstance(template, (list, tuple)):
-        return list(_fill_and_splice(template, values))
-    return template
-
-
-def _fill_and_splice(elements: Collection[object], values: Mapping[str, object]) -> Iterator[object]:
-    """Yield the filled elements. A placeholder whose value is a list is expanded in place."""
-    for element in elements:
-        filled = _fill(element, values)
-        if isinstance(element, str) and isinstance(filled, list):
-            yield from filled
-        else:
-            yield filled
-
-
-def _render_match(match: re.Match[str], values: Mapping[str, object]) -> str:
-    if match["escaped"]:
-        return "{" + match["escaped"] + "}"
-    value = values[match["name"]]
-    return ", ".join(str(part) for part in value) if isinstance(value, (list, tuple)) else str(value)

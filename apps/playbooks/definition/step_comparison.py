@@ -14,8 +14,9 @@ from apps.deployments.models import NOTIFICATION_ROLES
 from apps.playbooks.definition.approval_rule import is_weaker
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.conditions import Condition
-from apps.playbooks.definition.placeholders import iter_nested_names, substitute_known
+from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep, Step
+from apps.playbooks.definition.rendering import substitute_known
 
 GENERIC_HTTP_PROVIDER = "http"  # can change anything, whatever its role
 

@@ -7,14 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
 
 from django.conf import settings
+from django.utils import timezone
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.core.email_layout import EmailBlock, split_blocks
 from apps.playbooks.definition import placeholders
+from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import ActionStep, Definition, Input
+from apps.playbooks.definition.rendering import RenderError, render_parameters
+from apps.playbooks.definition.vocabulary import InputKind
+from apps.playbooks.file_format.inputs import get_default_values
 
 SAMPLE_VALUES: dict[str, object] = {
     "release.version": "v2.31.0",
@@ -37,7 +43,6 @@ SAMPLE_VALUES: dict[str, object] = {
     "environment.name": "production",
     "environment.url": "https://shop.example.com",
     "rollback.requester": "Alex Example",
-    "time.now": "14:05 UTC",
     "now.error_rate": "12%",
 }
 STEP_TEXT_PARAMETERS = ("text", "body", "message", "content", "summary", "resolution")
@@ -106,28 +111,27 @@ STEP_CHANNELS = {
 
 def preview_step(definition: Definition, step: ActionStep, values: Mapping[str, object]) -> MessagePreview | None:
     """Return a preview of the message that a step sends, with these placeholder values, or None if it has no text."""
-    text, subject = (
-        next((str(step.parameters[name]) for name in names if name in step.parameters), "")
+    text_name, subject_name = (
+        next((name for name in names if name in step.parameters), "")
         for names in (STEP_TEXT_PARAMETERS, STEP_SUBJECT_PARAMETERS)
     )
-    if not text:
+    if not text_name:
         return None
-    if rejection := reject_unusable(definition, text, subject):
+    if rejection := reject_unusable(
+        definition, str(step.parameters[text_name]), str(step.parameters.get(subject_name))
+    ):
         return rejection
-    # Steps cannot use live metrics such as `{now.error_rate}`. A value of None makes `substitute` report them missing.
-    values = {**values, **dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS)}
+    values = {**values, **dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS)}  # steps cannot use live metrics
+    offers = get_installed_catalogue().get_actions(step.use)
+    declarations = [parameter for offer in offers for parameter in offer.action.parameters]
     try:
-        filled_subject = _to_text(placeholders.substitute(subject, values))
-        filled_text = _to_text(placeholders.substitute(text, values))
-    except placeholders.MissingPlaceholderError as error:
+        parameters = render_parameters(step.parameters, values, declarations)
+    except RenderError as error:
         return MessagePreview(error=str(error))
+    filled_subject, filled_text = str(parameters.get(subject_name, "")), str(parameters[text_name])
     note = f"Sent through the environment's {step.role} connection when the step runs."
     channel, title = STEP_CHANNELS[step.role]
     return MessagePreview([Rendering(channel, title, Delivery.ENABLED, note, filled_subject, filled_text)])
-
-
-def _to_text(value: object) -> str:
-    return ", ".join(value) if isinstance(value, list) else str(value)
 
 
 def reject_unusable(definition: Definition, text: str, subject: str) -> MessagePreview | None:
@@ -157,17 +161,21 @@ def build_sample_values(organisation: Organisation, definition: Definition) -> d
 
 def build_playbook_values(organisation: Organisation, definition: Definition) -> dict[str, object]:
     """Return the values that do not depend on an incident. An input without a default gets a stand-in."""
+    zone = get_organisation_time_zone(organisation)
+    now = timezone.localtime(timezone=zone).replace(microsecond=0)
     return {
         "organisation.name": organisation.name,
-        "playbook.name": definition.name,
-        "playbook.update_cadence_minutes": definition.update_cadence_minutes,
-        **{f"inputs.{playbook_input.name}": _get_sample_input(playbook_input) for playbook_input in definition.inputs},
+        "time.now": now,
+        **{f"inputs.{declaration.name}": _get_sample_input(declaration, now) for declaration in definition.inputs},
+        **get_default_values(definition, zone),
     }
 
 
-def _get_sample_input(playbook_input: Input) -> object:
+def _get_sample_input(playbook_input: Input, now: datetime) -> object:
+    if playbook_input.kind is InputKind.TIME:
+        return now
     short_title = playbook_input.title.partition(" (")[0]
-    return playbook_input.default or next(iter(playbook_input.choices), f"[{short_title}]")
+    return next(iter(playbook_input.choices), f"[{short_title}]")
 
 
 def list_placeholders(definition: Definition | None) -> list[Placeholder]:

@@ -1,5 +1,6 @@
 from apps.playbooks.file_format.fields import MAX_ENTRIES, MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.file_format.inputs import (
+    get_default_values,
     mark_required_inputs,
     resolve_inputs,
     to_placeholder_values,

@@ -148,8 +148,8 @@ DESCRIPTIONS: Mapping[str, Mapping[str, str]] = {
         "id": "Identifier of the item.",
         "text": "The task.",
         "role": "The role that the task is assigned to.",
-        "due_minutes": "Due time, relative to the end of the run.",
-        "due_business_days": "Due date, relative to the end of the run.",
+        "due_minutes": "Due time, counted from when the checklist opens.",
+        "due_business_days": "Due date, counted from when the checklist opens.",
         "verified_by": "Name of a step. If that step succeeds, no one has to complete the item.",
     },
 }

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from datetime import UTC
+from datetime import UTC, tzinfo
 from decimal import Decimal
 from math import isfinite
 
@@ -20,6 +20,7 @@ from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
 from apps.playbooks.yaml_text.nodes import get_scalar_error
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
+from rollback_portal.sdk import timestamps
 
 MAX_LIST_ENTRIES = 500
 BLANK_DEFAULT_RE = re.compile(r"<[\w -]+>")  # stays visible in a command until the operator replaces it
@@ -88,14 +89,32 @@ def _rejects_blank(step: ActionStep, name: str) -> bool:
     return bool(parameters) and all(parameter.kind != "list" and parameter.get_error("") for parameter in parameters)
 
 
-def to_placeholder_values(definition: Definition, inputs: Mapping[str, object]) -> dict[str, object]:
-    """Return the inputs as placeholder values, converting numeric inputs to numbers for use in actions."""
-    numeric_names = {declaration.name for declaration in definition.inputs if declaration.kind is InputKind.NUMBER}
-    values = dict(inputs)
+def to_placeholder_values(definition: Definition, inputs: Mapping[str, object], zone: tzinfo) -> dict[str, object]:
+    """Return the inputs by placeholder name, with numbers as numbers, and times as times in the readers' zone."""
+    kinds = {declaration.name: declaration.kind for declaration in definition.inputs}
+    values = {}
     for name, value in inputs.items():
-        if name in numeric_names and value:
-            values[name] = _parse_number(str(value))
+        if value and kinds.get(name) is InputKind.NUMBER:
+            value = _parse_number(str(value))
+        elif value and kinds.get(name) is InputKind.TIME:
+            time = timestamps.parse_timestamp(value)  # None if out of range, which a step's validation rejects
+            value = time.astimezone(zone) if time else value
+        values[f"inputs.{name}"] = value
     return values
+
+
+def get_default_values(definition: Definition, zone: tzinfo) -> dict[str, object]:
+    """Return the placeholder values that the playbook itself determines, including its inputs' valid defaults."""
+    defaults = {
+        declaration.name: resolve_value(declaration, None)
+        for declaration in definition.inputs
+        if declaration.default and not get_default_error(declaration)
+    }
+    return {
+        "playbook.name": definition.name,
+        "playbook.update_cadence_minutes": definition.update_cadence_minutes,
+        **to_placeholder_values(definition, defaults, zone),
+    }
 
 
 def get_default_error(declaration: Input) -> str:

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.labelled_text import LabelledText, format_message, name_field
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep
-from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
 from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.linter.destructive_steps import is_data_restore
 from apps.playbooks.linter.findings import Finding, warning
@@ -85,14 +84,6 @@ def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> 
                 item.verified_by,
             )
             yield warning("leads_nowhere", path, message, "Use the exact name of an action or check step.")
-
-
-def check_record_lengths(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Warn if a `records` entry is too long for the checklist item that it becomes."""
-    for index, text in enumerate(definition.documentation_tasks):
-        if len(text) > MAX_ITEM_LENGTH:
-            message = f"This entry has {len(text)} characters and will be truncated to {MAX_ITEM_LENGTH}."
-            yield warning("cut_short", f"records[{index}]", message, "Shorten the entry to one sentence.")
 
 
 def _iter_playbook_references(definition: Definition) -> Iterator[tuple[str, str]]:

@@ -14,7 +14,6 @@ from apps.playbooks.definition.placeholders import (
     PLACEHOLDER_LABELS,
     SEND_TIME_PLACEHOLDERS,
     iter_nested_names,
-    substitute,
 )
 from apps.playbooks.definition.playbook import (
     ActionStep,
@@ -29,6 +28,7 @@ from apps.playbooks.definition.playbook import (
     Stage,
     Step,
 )
+from apps.playbooks.definition.rendering import render_free_text, substitute_known
 from apps.playbooks.definition.vocabulary import Recommendation
 from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
 from apps.playbooks.matrix.wording import format_percent_range
@@ -120,7 +120,7 @@ class _MarkdownRenderer:
 
     def fill_placeholders(self, template: object) -> Any:
         """Replace placeholders with their labels in a string or in nested mappings and lists."""
-        return substitute(template, self.placeholder_labels)
+        return substitute_known(template, self.placeholder_labels)
 
     def render_preamble(self, has_legacy_defaults: bool) -> Iterator[str]:
         """Yield the sections to read before starting."""
@@ -189,10 +189,11 @@ class _MarkdownRenderer:
             yield "## Message templates\n"
             yield from map(self._render_message, definition.messages)
         for checklist in definition.checklists:
-            yield from _render_checklist(checklist)
+            yield from _render_checklist(checklist, self.placeholder_labels)
         checks = [text for stage in definition.verification for text in self._render_stage(stage)]
         yield from _render_section("Follow-up checks", checks)
-        yield from _render_section("Records", definition.documentation_tasks, checkboxes=True)
+        records = [render_free_text(text, self.placeholder_labels) for text in definition.documentation_tasks]
+        yield from _render_section("Records", records, checkboxes=True)
         yield from _render_section("Related links", map(_format_link, definition.links))
         if definition.background:
             yield f"## Background\n\n{definition.background.strip()}\n"
@@ -262,11 +263,12 @@ class _MarkdownRenderer:
         return f"### {message.name}\n\nAudience: {message.audience}{channel_suffix}\n\n{fence_code(text)}\n"
 
     def _render_stage(self, stage: Stage) -> Iterator[str]:
-        texts = [item.text for item in stage.items]
+        title = render_free_text(stage.title, self.placeholder_labels)
+        texts = [render_free_text(item.text, self.placeholder_labels) for item in stage.items]
         for check_step in stage.checks:
             texts += [f"{check_step.name}. {text}" for text in self._render_check_per_environment(check_step.check)]
         for text in texts:
-            yield f"{stage.title} ({stage.from_minutes}-{stage.until_minutes} minutes): {text}"
+            yield f"{title} ({stage.from_minutes}-{stage.until_minutes} minutes): {text}"
 
 
 def _format_base_url(url: str) -> str:
@@ -367,10 +369,10 @@ def _format_link(link: Link) -> str:
     return f"[{link.title}]({link.url})" if link.url else link.title
 
 
-def _render_checklist(checklist: Checklist) -> Iterator[str]:
+def _render_checklist(checklist: Checklist, labels: Mapping[str, str]) -> Iterator[str]:
     return _render_section(
-        f"Checklist {checklist.when} the run: {checklist.title}",
-        map(_format_checklist_item, checklist.items),
+        f"Checklist {checklist.when} the run: {render_free_text(checklist.title, labels)}",
+        (render_free_text(_format_checklist_item(item), labels) for item in checklist.items),
         checkboxes=True,
     )
 

@@ -10,7 +10,6 @@ from difflib import SequenceMatcher
 from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, get_installed_catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
 from apps.playbooks.definition.labels import ON_FAILURE_LABELS
-from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import (
     ActionStep,
     Check,
@@ -21,6 +20,7 @@ from apps.playbooks.definition.playbook import (
     Step,
     Trigger,
 )
+from apps.playbooks.definition.rendering import substitute_known
 from apps.playbooks.editor.step_outline import is_irreversible
 from apps.playbooks.file_format.difference import Change, Difference
 from apps.playbooks.file_format.difference_fields import format_approvers, format_literal, list_provider_fields
@@ -107,7 +107,7 @@ def _build_step_row(
 
 def format_template(template: str) -> str:
     """Return a template as a run shows it, with escaped braces undone, but with its placeholders still in place."""
-    return str(substitute(template, {name: f"{{{name}}}" for name in iter_names(template)}))
+    return str(substitute_known(template, {}))
 
 
 def _describe_step(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> str:

@@ -48,6 +48,7 @@ def build_preview_context(
         "finding_states": list(finding_states.items()),
         "position": position,
         "is_yaml_tab": is_yaml_tab,
+        "is_checklists_tab": tab == "checklists",
         "placeholders": list_placeholders(definition),
         "message_step": _find_message_step(definition, position),
     }

@@ -24,7 +24,7 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks import permissions
-from apps.playbooks.definition import Definition, Input, InputKind
+from apps.playbooks.definition import Checklist, Definition, Input, InputKind, preview_checklists
 from apps.playbooks.file_format import mark_required_inputs, resolve_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
@@ -43,7 +43,7 @@ from apps.rollbacks.planning.effects import names_own_release, needs_target
 from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
-from apps.rollbacks.planning.proposal_input import ProposalInput
+from apps.rollbacks.planning.proposal_input import ProposalInput, build_checklist_values
 from apps.rollbacks.planning.switches import follow_switches
 from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
 from apps.rollbacks.progress.forecast import get_duration
@@ -77,6 +77,7 @@ class DryRun:
     issues: list[Issue] = field(default_factory=list)
     omitted_steps: Sequence[OmittedStepSpec] = ()
     step_results: Sequence[StepResult] = ()  # one for each step of the playbook, unlike `rows`
+    checklists: Sequence[Checklist] = ()
 
     @property
     def blockers(self) -> list[Issue]:
@@ -257,6 +258,7 @@ def _add_result(simulation: DryRun, proposal_input: ProposalInput, result: PlanR
         issues=dry_run_issues.sort_issues(issues),
         omitted_steps=serialize_omitted(result.omitted),
         step_results=list_step_results(proposal_input, result, predictions, issues),
+        checklists=preview_checklists(proposal_input.definition, build_checklist_values(proposal_input), role_labels),
     )
     if draft is None:
         return replace(simulation, error=issues[0].message)

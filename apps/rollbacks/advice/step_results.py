@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, replace
 from django.utils.text import capfirst
 
 from apps.core.parsing.secrets import redact_secrets
-from apps.playbooks.definition import InputKind, Step, iter_nested_names
+from apps.playbooks.definition import InputKind, Step, format_value, iter_nested_names
 from apps.providers import registry
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
 from apps.rollbacks.advice.step_predictions import StepPrediction
@@ -19,6 +19,7 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.planner import PlanResult
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.states import StepKind
+from rollback_portal.sdk.contract import ValueFormat
 from rollback_portal.sdk.redaction import redact
 from rollback_portal.text import format_count
 
@@ -172,7 +173,7 @@ def _iter_values(
         elif flags and value == flags:  # each has a row of its own
             text = format_count(len(flags), "flag")
         else:
-            text = ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+            text = format_value(value, ValueFormat.TEXT)
         yield f"{{{name}}}", text or "Empty"
 
 

@@ -6,14 +6,16 @@ import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 from django.conf import settings
 from django.utils import timezone
 
 from apps.core.hooks import RequiredHook
-from apps.playbooks.definition import substitute
+from apps.playbooks.definition import render_parameters, substitute
 from apps.providers import registry
 from apps.providers.connections import load_config
 from apps.providers.models import Connection
@@ -24,6 +26,7 @@ from apps.rollbacks.states import NO_EFFECT_STATES, StepKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 from rollback_portal.sdk.aliases import match_keys, match_name
 from rollback_portal.sdk.contract import Action, ActionCall, AttemptContext, ConnectionConfig, Provider, Risk
+from rollback_portal.sdk.shortening import fit_message
 
 MENTIONS_PARAMETER = "mentions"  # lists the accounts to mention
 MARKER_KEY_LENGTH = 24
@@ -104,13 +107,19 @@ class PlannedStep:
 
     def build_call(self, part: str) -> ActionCall:
         """Return the step's provider call for `part`, such as one of the feature flags that it changes."""
-        parameters = self.spec["parameters"]
-        is_message_template = self.spec.get("rendered_when_sent")
-        if is_message_template:
-            values = {**self.spec["values"], "time.now": f"{timezone.now():%H:%M} UTC"}
-            parameters = substitute(parameters, values)
-            parameters = self._add_mentions(parameters)
-        return ActionCall(self.spec["action"], parameters, part)
+        action, parameters = self.spec["action"], self.spec["parameters"]
+        if not self.spec.get("rendered_when_sent"):
+            return ActionCall(action, parameters, part)
+        values = self.spec["values"]
+        now = timezone.now().replace(microsecond=0)
+        if "time_zone" not in self.spec:  # send what the approvers of an older plan saw
+            parameters = substitute(parameters, {**values, "time.now": f"{now:%H:%M} UTC"})
+            return ActionCall(action, self._add_mentions(parameters), part)
+        times = {name: datetime.fromisoformat(str(values[name])) for name in self.spec["times"]} | {"time.now": now}
+        zone = ZoneInfo(self.spec["time_zone"])
+        values = values | {name: time.astimezone(zone) for name, time in times.items()}
+        parameters = render_parameters(parameters, values, self.action.parameters)
+        return fit_message(self.provider, ActionCall(action, self._add_mentions(parameters), part))
 
     def _add_mentions(self, parameters: dict[str, Any]) -> dict[str, Any]:
         """Turn “@role” mentions in the message template into chat accounts, and add them to the action's parameters.

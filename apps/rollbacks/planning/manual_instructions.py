@@ -6,19 +6,21 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import pairwise
 from typing import Any, NamedTuple
 
-from apps.playbooks.definition import iter_nested_names
+from apps.playbooks.definition import PLACEHOLDER_LABELS, describe_unset, format_value, is_blank, iter_names, substitute
 from apps.playbooks.printing import PrintedConnection, fence_code, format_fallbacks
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.availability import call_adapter
-from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ManualProcedure, Provider, Risk
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ManualProcedure, Provider, Risk, ValueFormat
 from rollback_portal.sdk.outcomes import sanitise_url
 
 # Inline markup, or what starts a list, heading, quote or code block if the value begins a line.
 MARKUP_RE = re.compile(r"[\r\n`]|\*\*|\]\(|^ *(?:(?:[-+*]|#+|\d+[.)])\s|>|~~~|\t| {4})")
 CODE_RE = re.compile(r"(```|~~~|`).*?\1", re.DOTALL)
 CODE_ESCAPE_RE = re.compile(r"[\r\n`]|\]\(|~~~")  # inside code, a glob or a cron expression is harmless
+COMMIT_NAMES = ("release.commit", "previous.commit", "target.commit")
 
 
 class Instructions(NamedTuple):
@@ -47,16 +49,31 @@ class LiteralValues:
             self.values.append(value)
         return f"<value {self.values.index(value) + 1}, below>"
 
-    def extract_placeholders(self, template: str, values: Mapping[str, object]) -> dict[str, object]:
-        """Return the values with which to fill a Markdown template."""
-        names_in_prose = set(iter_nested_names(CODE_RE.sub(" ", template)))
-        return {
-            name: self.extract(values.get(name), MARKUP_RE if name in names_in_prose else CODE_ESCAPE_RE)
-            for name in iter_nested_names(template)
-        }
-
     def format_blocks(self) -> list[str]:
         return [f"Value {number}:\n\n{fence_code(value)}" for number, value in enumerate(self.values, start=1)]
+
+
+def render_instructions(template: str, values: Mapping[str, object]) -> str:
+    """Fill in a manual step. Only the template was reviewed, so a value must not become Markdown.
+
+    Code is a command, so it gets times in UTC, and an empty value stays empty there.
+    """
+    literals = LiteralValues()
+    boundaries = [0, *(index for match in CODE_RE.finditer(template) for index in match.span()), len(template)]
+    text = ""
+    for index, (start, end) in enumerate(pairwise(boundaries)):
+        part, is_code = template[start:end], index % 2
+        value_format, markup = (ValueFormat.ARGUMENT, CODE_ESCAPE_RE) if is_code else (ValueFormat.TEXT, MARKUP_RE)
+        texts = {}
+        for name in iter_names(part):
+            value = values.get(name)
+            if is_blank(value) and name in COMMIT_NAMES:  # an empty commit would change a command's meaning
+                value = f"<{PLACEHOLDER_LABELS[name]}>"
+            elif value is None or (is_blank(value) and not is_code):
+                value = describe_unset(name)
+            texts[name] = format_value(literals.extract(value, markup), value_format)
+        text += substitute(part, texts, value_format)
+    return "\n\n".join([text, *literals.format_blocks()])
 
 
 def build_action_instructions(step: PlannedStep, access: ConnectionConfig) -> Instructions:

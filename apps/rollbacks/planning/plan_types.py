@@ -132,6 +132,8 @@ class ActionFields(TypedDict, total=False):
     # Messages only
     rendered_when_sent: bool  # `parameters` is a template
     values: dict[str, object]  # the template's placeholder values
+    times: list[str]  # the names of the values that are times, in UTC
+    time_zone: str  # of the readers; missing in older plans, whose values are sent without formatting
     preview: dict[str, object]  # `parameters` as rendered at planning time
 
 

@@ -16,6 +16,7 @@ from apps.incidents.impact import focus_on_environment
 from apps.playbooks.definition import (
     ActionStep,
     CheckStep,
+    OnFailure,
     Step,
     get_installed_catalogue,
     iter_nested_names,
@@ -103,6 +104,7 @@ class PlanResult:
     findings: list[Finding] = field(default_factory=list)
     connections: dict[str, Connection] = field(default_factory=dict)  # those of the steps, by role
     values: Mapping[str, object] = field(default_factory=dict)  # of the placeholders
+    unsendable: dict[int, str] = field(default_factory=dict)  # why each optional message is omitted, by position
     selected_steps: Sequence[Step] = ()  # what `steps` and `unresolved` were planned from, by position
 
     @property
@@ -278,7 +280,7 @@ def _plan_available_steps(
             else:
                 optional[position] = unavailable[position]
 
-    if reasons := availability.select_omitted(steps, optional):
+    if reasons := availability.select_omitted(steps, optional) | result.unsendable:
         result.omitted += [applicable_steps.OmittedStep(steps[old - 1].name, reasons[old]) for old in sorted(reasons)]
         kept_positions = [old for old in range(1, len(steps) + 1) if old not in reasons]
         new_positions = {old: new for new, old in enumerate(kept_positions, start=1)}
@@ -334,6 +336,10 @@ def _plan_step(
         code = error.code if error.code == "credentials_unreadable" else "step_invalid"
         if _lacks_connection(step, environment):
             code = "connection_missing"
+        elif _is_dispensable(step, result.selected_steps):
+            reason = error.message.removeprefix(f"Step {position}: ").removesuffix(".")
+            result.unsendable[position] = f"it is optional and cannot be sent. {reason}"
+            return
         result.add_problem(PlanProblem(error, code, position or None))
         if position != FOLLOW_UP_POSITION:
             result.unresolved.append(UnresolvedStep(position, step.name, error.message))
@@ -341,6 +347,14 @@ def _plan_step(
     if position != FOLLOW_UP_POSITION:
         result.steps.append(spec)
         result.readings += readings
+
+
+def _is_dispensable(step: Step, steps: Sequence[Step]) -> bool:
+    """Return whether the step is an optional message on which nothing depends, in a plan that has other work to do."""
+    if not isinstance(step, ActionStep) or not step.is_message or step.on_failure != OnFailure.CONTINUE:
+        return False
+    has_other_work = any(not (isinstance(other, ActionStep) and other.is_message) for other in steps)
+    return has_other_work and not (step.approvals or step.enables or step.disables)
 
 
 def _lacks_connection(step: Step, environment: Environment) -> bool:

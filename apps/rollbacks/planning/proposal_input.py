@@ -8,8 +8,9 @@ from uuid import UUID
 
 from django.conf import settings
 from django.urls import reverse
+from django.utils import timezone
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.approvals.rules import (
     Assessment,
 )
@@ -20,9 +21,12 @@ from apps.playbooks.definition import (
     Definition,
 )
 from apps.playbooks.file_format import to_placeholder_values
+from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChanges
 from apps.rollbacks.planning.cache import PlanningCache
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.read_policy import ReadPolicy, find_steps_with_custom_inputs
 from apps.rollbacks.planning.reviewed_steps import RetainedGate, get_names
 from apps.rollbacks.planning.schema_compatibility import (
@@ -179,6 +183,32 @@ def build_placeholder_values(proposal_input: ProposalInput, *, affected: str = "
             values[f"{prefix}.{name}"] = getattr(deployment, name) if deployment else None
     if proposal_input.untargeted_switches and not proposal_input.selected_target:  # only messages use these
         values |= dict.fromkeys(TARGET_PLACEHOLDERS, UNDETERMINED_RELEASE)
-    for name, value in to_placeholder_values(proposal_input.definition, proposal_input.inputs).items():
-        values[f"inputs.{name}"] = value
-    return values
+    zone = get_organisation_time_zone(proposal_input.requester.organisation)
+    return values | to_placeholder_values(proposal_input.definition, proposal_input.inputs, zone)
+
+
+def build_checklist_values(proposal_input: ProposalInput) -> dict[str, object]:
+    """Return the values for a checklist that opens now."""
+    now = timezone.localtime(timezone=get_organisation_time_zone(proposal_input.requester.organisation))
+    return build_placeholder_values(proposal_input) | dict.fromkeys(proposal_input.unknown_names) | {"time.now": now}
+
+
+def load_proposal_input(run: Rollback) -> ProposalInput:
+    """Return as much of a stored run's input as its placeholders need."""
+    plan = load_plan(run)
+    is_untargeted = any(step.get("is_untargeted_switch") for step in plan["steps"])
+    selected_id = plan.get("selected_target")
+    return ProposalInput(
+        incident=run.incident,
+        environment=run.environment,
+        target=run.target,
+        previous=run.previous,
+        revision=run.revision,
+        definition=get_definition(run.revision),
+        inputs=run.inputs,
+        requester=run.requester,
+        rollback_id=run.pk,
+        automatic=run.approval_request.is_automatic,
+        untargeted_switches=(Switch("", None),) if is_untargeted else (),
+        selected_target=Deployment.objects.get(pk=selected_id) if selected_id else None,
+    )

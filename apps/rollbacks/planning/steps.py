@@ -5,30 +5,36 @@ Makes no provider calls; the parts to observe are collected as `PartReading` obj
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import Any, cast
 
+from apps.accounts.models import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import READ_ONLY_ROLES, Environment
 from apps.deployments.validation import PUBLIC_PORTS
 from apps.playbooks.definition import (
     DEFAULT_CHECK_SECONDS,
     DEFAULT_MANUAL_SECONDS,
-    PLACEHOLDER_LABELS,
     RELEASING_ROLES,
     ActionStep,
     CheckStep,
     Definition,
     GateStep,
     HumanStep,
-    MissingPlaceholderError,
     OnFailure,
     PromotionStep,
+    RenderError,
     Stage,
     Step,
+    format_value,
     get_installed_catalogue,
     iter_nested_names,
+    render_free_text,
+    render_parameters,
+    render_text,
     resolve_step,
     substitute,
     substitute_known,
@@ -39,7 +45,7 @@ from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.rollbacks.planning.error_limit import MIN_HOLD_SECONDS
 from apps.rollbacks.planning.errors import StepRejectedError
-from apps.rollbacks.planning.manual_instructions import LiteralValues
+from apps.rollbacks.planning.manual_instructions import render_instructions
 from apps.rollbacks.planning.plan_types import (
     BaseStepFields,
     CheckSpec,
@@ -50,12 +56,24 @@ from apps.rollbacks.planning.plan_types import (
 )
 from apps.rollbacks.planning.provider_state import PartReading
 from apps.rollbacks.states import StepKind
-from rollback_portal.sdk.contract import Action, ActionCall, ConnectionConfig, Provider, Risk, find_action
+from rollback_portal.sdk.contract import (
+    Action,
+    ActionCall,
+    ConnectionConfig,
+    Parameter,
+    Provider,
+    Risk,
+    ValueFormat,
+    find_action,
+)
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 from rollback_portal.sdk.shared.hosting.state import RESTORE_POINT_KEY
+from rollback_portal.sdk.shortening import fit_message
 
 FOLLOW_UP_POSITION = 0  # follow-up checks are not steps
+PLANNING_VALUES = {"time.now": "[time of sending]"}
+URL_CHECK_FORMATS = {"path": ValueFormat.URL, "url": ValueFormat.URL, "json": ValueFormat.JSON}
 
 
 @dataclass(frozen=True)
@@ -67,8 +85,16 @@ class StepContext:
     values: Mapping[str, object]
     connections: dict[str, Connection]
 
-    def render(self, template: object) -> Any:
-        return _render(template, self.values, self.label)
+    def render(self, template: object, value_format: ValueFormat = ValueFormat.VALUE) -> Any:
+        with _rendering(self.label):
+            return substitute(template, {**self.values, **PLANNING_VALUES}, value_format)
+
+    def render_text(self, template: str) -> str:
+        return render_loss(template, self.values, self.label)
+
+    def render_parameters(self, templates: Mapping[str, object], declarations: Sequence[Parameter]) -> dict[str, Any]:
+        with _rendering(self.label):
+            return render_parameters(templates, {**self.values, **PLANNING_VALUES}, declarations)
 
     def build_error(self, problem: object, code: str | None = None) -> InvalidInputError:
         return InvalidInputError(f"{self.label}: {problem}", code=code, field="playbook")
@@ -91,7 +117,7 @@ def plan_step(
     context = StepContext(environment, label, values, {} if connections is None else connections)
     base = _build_base_fields(step, position)
     if step.data_loss:
-        base["losses"] = [context.render(loss.text) for loss in step.data_loss]
+        base["losses"] = [context.render_text(loss.text) for loss in step.data_loss]
     _set_reversed_migrations(base, context.render(list(step.reverses_migrations)))
 
     if isinstance(step, CheckStep):
@@ -170,18 +196,11 @@ def _build_base_fields(step: Step, position: int) -> BaseStepFields:
 
 def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContext) -> StepSpec:
     """Return a manual step's plan entry, with its risk, changes and expected result if the playbook defines them."""
-    # If a release has no recorded commit, show "<label>" for the operator to fill in. Substituting an empty string
-    # would change the meaning of a command in the instructions.
-    values = dict(context.values)
-    for name in ("release.commit", "previous.commit", "target.commit"):
-        if values.get(name) == "":
-            values[name] = f"<{PLACEHOLDER_LABELS[name]}>"
-    context = replace(context, values=values)
-
+    context.render(step.instructions)  # rejects a missing value
     spec: StepSpec = {
         **base,
         "kind": StepKind.MANUAL,
-        "instructions": _render_instructions(step.instructions, context),
+        "instructions": render_instructions(step.instructions, context.values),
         "evidence": step.evidence,
         "usual_seconds": step.expected_seconds or DEFAULT_MANUAL_SECONDS,
         "gives_up_seconds": step.timeout_seconds or 0,  # 0 means none
@@ -190,20 +209,11 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContex
         spec["risk"] = str(step.risk)
     if step.restores_database:
         spec["restores"] = step.restores_database
-    if changes := context.render(step.effect):
+    if changes := context.render_text(step.effect):
         spec["changes"] = changes
-    if expected_result := context.render(step.expect):
+    if expected_result := context.render_text(step.expect):
         spec["expect"] = expected_result
     return spec
-
-
-def _render_instructions(template: str, context: StepContext) -> str:
-    """Fill in the placeholders. Only the template was reviewed, so a value must not become Markdown."""
-    literals = LiteralValues()
-    values = literals.extract_placeholders(template, context.values)
-    # With the newline, a template that is a single placeholder also renders as text, whatever the value's type.
-    text = _render(f"{template}\n", values, context.label).removesuffix("\n")
-    return "\n\n".join([text, *literals.format_blocks()])
 
 
 def _plan_url_check(step: CheckStep, context: StepContext) -> CheckSpec:
@@ -217,7 +227,11 @@ def _plan_url_check(step: CheckStep, context: StepContext) -> CheckSpec:
         "header": dict(check.expected_headers),
         "json": check.expected_json,
     }
-    rendered = {key: context.render(value) for key, value in templates.items() if value}
+    rendered = {
+        key: context.render(value, URL_CHECK_FORMATS.get(key, ValueFormat.VALUE))
+        for key, value in templates.items()
+        if value
+    }
     check_spec = cast(CheckSpec, rendered)
     if url := check_spec.get("url"):
         try:
@@ -240,7 +254,9 @@ def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepCon
             raise context.build_error(withheld_reason, "credentials_withheld")
         raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
     provider = registry.get_provider(connection.provider)
-    call = ActionCall(check.name, context.render(dict(check.parameters)))
+    offers = get_installed_catalogue().get_checks(check.use)
+    declarations = next((offer.check.parameters for offer in offers if offer.provider.slug == provider.slug), ())
+    call = ActionCall(check.name, context.render_parameters(check.parameters, declarations))
     if problems := provider.validate_check(call):
         raise context.build_error(problems[0])
     declaration = provider.get_check(check.name)
@@ -308,13 +324,15 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
             "Select another playbook or connection."
         )
 
-    parameters = context.render(step.parameters)
+    parameters = context.render_parameters(step.parameters, action.parameters)
+    if step.is_message:
+        parameters = dict(fit_message(provider, ActionCall(step.action, parameters)).parameters)
     if isinstance(provider, BaseHostingProvider) and RESTORE_POINT_KEY in parameters:
         raise context.build_error(f"Remove “{RESTORE_POINT_KEY}”. Only an undo may set it.")
     parts = _list_parts(action, parameters)
     provider_fields = _serialize_connection(step.role, provider, connection)
     spec = _build_action_spec(step, action, base, provider_fields, parts)
-    _set_parameters(step, spec, parameters, context.values)
+    _set_parameters(step, spec, parameters, context)
 
     is_optional = step.on_failure == OnFailure.CONTINUE and action.risk is not Risk.DESTRUCTIVE
     # Stored credentials are blocked ("withheld") if the connection's destination has changed since they were saved.
@@ -394,9 +412,7 @@ def _build_credentials_error(connection: Connection, position: int, reason: str,
     return StepRejectedError(position, reason, connection_id=str(connection.pk), is_access_failure=True, code=code)
 
 
-def _set_parameters(
-    step: ActionStep, spec: StepSpec, parameters: dict[str, object], values: Mapping[str, object]
-) -> None:
+def _set_parameters(step: ActionStep, spec: StepSpec, parameters: dict[str, object], context: StepContext) -> None:
     """Store the step's rendered `parameters` in `spec`. For a message, store its template, to be rendered when sent."""
     if not step.is_message:
         spec["parameters"] = parameters
@@ -405,20 +421,27 @@ def _set_parameters(
     spec["rendered_when_sent"] = True
     # Everyone who can see the run can read its plan, so it holds no value that the message does not use.
     used_names = set(iter_nested_names(step.parameters))
-    spec["values"] = {key: value for key, value in values.items() if key in used_names and value is not None}
+    values = {name: value for name, value in context.values.items() if name in used_names and value is not None}
+    spec["times"] = [name for name, value in values.items() if isinstance(value, datetime)]
+    spec["values"] = values | {name: format_value(values[name], ValueFormat.VALUE) for name in spec["times"]}
+    spec["time_zone"] = get_organisation_time_zone(context.environment.organisation).key
     spec["preview"] = parameters
 
 
-def render_loss(text: str, values: Mapping[str, object]) -> str:
-    """Substitute the placeholders in a declared loss. Raises `InvalidInputError` if a value is missing."""
-    return _render(text, values, "Declared data loss")
+def render_loss(text: str, values: Mapping[str, object], label: str = "Declared data loss") -> str:
+    """Fill in text that approvers rely on. Raises `InvalidInputError` if a value is missing, but marks an empty one."""
+    values = {**values, **PLANNING_VALUES}
+    with _rendering(label):
+        substitute(text, values)
+    return render_text(text, values)
 
 
-def _render(template: object, values: Mapping[str, object], label: str) -> Any:
+@contextmanager
+def _rendering(label: str) -> Iterator[None]:
     try:
-        return substitute(template, {**values, "time.now": "[time of sending]"})
-    except MissingPlaceholderError as error:
-        raise InvalidInputError(f"{label}: {error}", field="inputs")
+        yield
+    except RenderError as error:
+        raise InvalidInputError(f"{label}: {error}", field="inputs") from error
 
 
 def _require_connection(role: str, context: StepContext) -> Connection:
@@ -449,7 +472,7 @@ def plan_stages(environment: Environment, stages: Sequence[Stage], values: Mappi
     """
     return [
         {
-            "title": stage.title,
+            "title": render_free_text(stage.title, values),
             "from_minutes": stage.from_minutes,
             "until_minutes": stage.until_minutes,
             "checks": [_plan_follow_up_check(environment, check, values) for check in stage.checks],

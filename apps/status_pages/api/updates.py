@@ -15,6 +15,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.playbooks.definition import escape_reserved
 from apps.status_pages.api.schemas import (
     IncidentSubscriptionResponse,
     PendingUpdateResponse,
@@ -151,18 +152,20 @@ def create_update(
     subject = body.subject
     minutes = (body.next_update_minutes or NOT_SCHEDULED) if "next_update_minutes" in body.model_fields_set else None
     if not text and body.template:
-        template = render_template(incident, body.template)
+        template = render_template(
+            incident, body.template, is_public=Visibility.PUBLIC in (body.audience, *body.audiences)
+        )
         if template.problem:
             raise InvalidInputError(
                 f"{template.problem} The update was not posted.",
                 field="template",
                 missing=fact_check.find_placeholders(f"{template.subject} {template.text}"),
             )
-        text = template.text
+        text = escape_reserved(template.text)
         if channel is None:
             channel = template.channel
         if subject is None:
-            subject = template.subject
+            subject = escape_reserved(template.subject)
         if minutes is None and template.audience != Visibility.INTERNAL and not incident.resolved_at:
             minutes = template.cadence_minutes
     if not text:

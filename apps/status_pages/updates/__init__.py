@@ -17,7 +17,6 @@ from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
 from apps.status_pages.updates.message_templates import (
     MessageTemplate,
     fill_template,
-    get_incident_variables,
     list_templates,
 )
 from apps.status_pages.updates.playbook_messages import StatusPageEntry, list_status_page_entries
@@ -30,3 +29,4 @@ from apps.status_pages.updates.posting import (
     lock_incident,
 )
 from apps.status_pages.updates.resolution import find_audience_awaiting_resolution, get_resolution_text
+from apps.status_pages.updates.variables import get_incident_variables

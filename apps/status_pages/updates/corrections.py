@@ -13,6 +13,7 @@ from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates import approval, fact_check
 from apps.status_pages.updates.posting import apply_correction, lock_incident
+from apps.status_pages.updates.variables import fill_update
 
 MAX_TEXT_LENGTH = 4000
 
@@ -29,6 +30,7 @@ def correct_update(update: Update, *, by: Principal, text: str) -> Update | Appr
     may_post_update(by, incident).raise_if_denied()
     raise_if_merged(incident, by)
     locked_update = Update.objects.select_for_update(of=("self",)).get(pk=update.pk)
+    text = fill_update(incident, locked_update.audience, {"text": text}, by=by)["text"]
     text = clean_multiline_text(text, "text", limit=MAX_TEXT_LENGTH)
     if text == locked_update.text:
         return locked_update

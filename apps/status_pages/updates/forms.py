@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import cast
 
@@ -23,6 +24,7 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
 from apps.incidents.views import NoteForm, ResolveForm
+from apps.playbooks.definition import escape_reserved
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.status_labels import DATA_LOSS_NOTICE, INSTRUCTIONS
@@ -40,6 +42,7 @@ from apps.status_pages.updates.message_templates import MessageTemplate
 from apps.status_pages.updates.posting import AUDIENCE_LABELS
 from apps.status_pages.updates.resolution import find_resolution_audience, get_resolution_text
 from apps.status_pages.updates.run_status import describe_phase
+from apps.status_pages.updates.variables import fill_update
 from apps.timeline.models import Visibility
 from rollback_portal.text import format_count
 
@@ -183,6 +186,7 @@ class ComposerForm(forms.Form):
 
     def insert_template(self, template: MessageTemplate) -> None:
         """Fill in the unbound form. The template replaces suggested text, but is appended to typed text."""
+        template = replace(template, text=escape_reserved(template.text), subject=escape_reserved(template.subject))
         if template.name == data_loss.TEMPLATE_NAME:
             self._insert_data_loss(template.text)
             return
@@ -226,11 +230,14 @@ class ComposerForm(forms.Form):
     def build_updates(self) -> list[Update]:
         """Return the unsaved updates that the bound form would post, the widest last. Invalid fields are left empty.
 
-        Raises InvalidInputError if the next update cannot be scheduled.
+        Raises InvalidInputError if the next update cannot be scheduled, or a placeholder cannot be filled.
         """
         self.is_valid()
-        values = self.cleaned_data
         widest, has_team_copy = resolve_audiences(self.audiences)
+        texts = {
+            name: self.cleaned_data.get(name, "") for name in ("text", "subject", "instructions", "data_loss_notice")
+        }
+        values = self.cleaned_data | fill_update(self.incident, widest, texts, by=self.person)
         return [
             Update(
                 id=new_id(),

@@ -25,6 +25,7 @@ from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.updates import approval, fact_check
 from apps.status_pages.updates.deadline import get_next_update_at
 from apps.status_pages.updates.posting import lock_incident, publish_update
+from apps.status_pages.updates.variables import fill_update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event, Visibility
@@ -87,6 +88,8 @@ def post_update(
     incident = lock_incident(incident.pk, incident.organisation_id)
     may_write_update(by, incident, audience).raise_if_denied()
     audience = _validate_audience(audience)
+    texts = {"text": text, "subject": subject, "instructions": instructions, "data_loss_notice": data_loss_notice}
+    text, subject, instructions, data_loss_notice = fill_update(incident, audience, texts, by=by).values()
     text = clean_multiline_text(text, "text", limit=MAX_TEXT_LENGTH)
     subject = clean_multiline_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False)
     instructions = clean_multiline_text(instructions, "instructions", limit=MAX_TEXT_LENGTH, required=False)

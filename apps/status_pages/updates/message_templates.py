@@ -4,31 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from datetime import tzinfo
 
-from django.conf import settings
-from django.urls import reverse
-from django.utils import timezone
 from django.utils.text import Truncator
 
 from apps.accounts.models import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.health.samples import get_readings
 from apps.health.signals import format_percent
-from apps.incidents.causes import get_present_failure, rank_suspects
-from apps.incidents.impact import describe_affected, get_runs_with_duplicates
+from apps.incidents.impact import get_runs_with_duplicates
 from apps.incidents.models import Incident
-from apps.playbooks.definition import Definition, EffectKind, Message, iter_names, predict_kinds, substitute
+from apps.playbooks.definition import INTERNAL_PLACEHOLDERS, Definition, EffectKind, Message, predict_kinds, render_text
+from apps.playbooks.file_format import get_default_values
 from apps.playbooks.library import get_definition, with_definitions
 from apps.playbooks.models import Playbook
 from apps.providers import registry
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
-from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
-from apps.rollbacks.planning import choose_target
 from apps.status_pages.updates import data_loss
 from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.status_pages.updates.run_status import with_plans
+from apps.status_pages.updates.variables import get_incident_variables
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import ActionCall, CheckResult
@@ -50,25 +47,28 @@ class MessageTemplate:
     subject: str = ""
 
 
-def list_templates(incident: Incident) -> list[MessageTemplate]:
+def list_templates(incident: Incident, *, is_public: bool = False) -> list[MessageTemplate]:
     """Return the message templates of the playbooks used by the incident's runs, newest run first.
 
     If those have none, use the service's published playbooks. Live metrics stay placeholders until `render_template`.
     A draft about any data loss comes first, until the incident is resolved and the loss has been announced.
+    `is_public` withholds internal values from every template.
     """
     runs = with_plans(get_runs_with_duplicates(incident))
     runs = runs.select_related("revision", "target", "previous", "requester", "approval_request")
     latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
     templates: dict[tuple[str, str], MessageTemplate] = {}  # by playbook slug and message name
+    zone = get_organisation_time_zone(incident.organisation)
+    withheld = dict.fromkeys(INTERNAL_PLACEHOLDERS if is_public else ())
     for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
         # Templates accumulate, so a newer run without any (a roll-forward) does not hide an older run's.
-        _add_templates(templates, get_definition(run.revision), get_incident_variables(incident, run))
+        _add_templates(templates, get_definition(run.revision), get_incident_variables(incident, run) | withheld, zone)
     if not templates:
-        variables = get_incident_variables(incident, None)
+        variables = get_incident_variables(incident, None) | withheld
         may_roll_back = not latest_runs or any(get_planned_effects(run).release for run in latest_runs)
         for definition in _iter_published_definitions(incident):
             if may_roll_back or EffectKind.RELEASE not in predict_kinds(definition):
-                _add_templates(templates, definition, variables)
+                _add_templates(templates, definition, variables, zone)
     if latest_runs and (text := data_loss.draft_data_loss_update(incident, include_announced=not incident.resolved_at)):
         draft = MessageTemplate(data_loss.TEMPLATE_NAME, Visibility.STAKEHOLDER, text, None)
         return [draft, *templates.values()]
@@ -76,9 +76,13 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
 
 
 def _add_templates(
-    templates: dict[tuple[str, str], MessageTemplate], definition: Definition, variables: dict[str, object]
+    templates: dict[tuple[str, str], MessageTemplate],
+    definition: Definition,
+    variables: dict[str, object],
+    zone: tzinfo,
 ) -> None:
     """Add a playbook's messages, except exact copies and those already added from a newer revision."""
+    variables = get_default_values(definition, zone) | variables
     for message in definition.messages:
         template = fill_template(message, definition, variables)
         if template in templates.values():
@@ -89,25 +93,31 @@ def _add_templates(
 
 
 def fill_template(message: Message, definition: Definition, variables: dict[str, object]) -> MessageTemplate:
-    """Fill in one of the playbook's messages. `variables` override the defaults of the playbook's inputs."""
-    variables = {**_get_playbook_variables(definition), **variables}
-    subject = " ".join(_fill_variables(message.subject, variables).split())
+    """Fill in one of the playbook's messages.
+
+    A value that is missing, or internal in a public message, becomes `[[name]]`, which blocks posting.
+    """
+    values = variables | dict.fromkeys(INTERNAL_PLACEHOLDERS if message.audience == Visibility.PUBLIC else ())
+
+    def fill(text: str) -> str:
+        return render_text(text, values, lambda name: f"[[{name}]]").strip()
+
     return MessageTemplate(
         name=message.name,
         audience=message.audience.value,
-        text=_fill_variables(message.text, variables),
+        text=fill(message.text),
         cadence_minutes=definition.update_cadence_minutes,
-        channel=_fill_variables(message.channel, variables) if message.audience == Visibility.INTERNAL else "",
-        subject=Truncator(subject).chars(MAX_SUBJECT_LENGTH),
+        channel=fill(message.channel) if message.audience == Visibility.INTERNAL else "",
+        subject=Truncator(" ".join(fill(message.subject).split())).chars(MAX_SUBJECT_LENGTH),
     )
 
 
-def render_template(incident: Incident, name: str) -> MessageTemplate:
+def render_template(incident: Incident, name: str, *, is_public: bool = False) -> MessageTemplate:
     """Return the named template with live metrics filled in. Raises InvalidInputError listing the valid names.
 
     Calls providers, so it must not run inside a transaction.
     """
-    templates = list_templates(incident)
+    templates = list_templates(incident, is_public=is_public)
     for template in templates:
         if template.name.casefold() == name.strip().casefold():
             return _fill_error_rate(template, incident)
@@ -130,76 +140,6 @@ def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
     for _, definition in with_definitions(playbooks.order_by("slug")):
         if definition.applies_to.includes_service(incident.service.known_slugs):
             yield definition
-
-
-def get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
-    """Return the variables for message templates. `release` is the faulty deployment and `target` the one to restore.
-
-    Without a rollback, they are the deployment most likely to have caused the incident and the recommended target.
-    """
-    target: Deployment | None
-    if rollback:
-        release = rollback.previous
-        target = rollback.target if get_planned_effects(rollback).release else None
-    else:
-        suspects = rank_suspects(incident.environment, get_present_failure(incident))
-        release = suspects[0].deployment if suspects else None
-        recommended = choose_target(incident.environment, get_present_failure(incident)).recommended
-        target = recommended.target.deployment if recommended else None
-    base_url = settings.BASE_URL
-    environment = incident.environment if rollback is None else _get_run_environment(incident, rollback)
-
-    variables: dict[str, object] = {
-        "incident.title": incident.title,
-        "incident.severity": incident.severity,
-        "incident.number": incident.reference,
-        "incident.summary": incident.summary,
-        "incident.affected": describe_affected(incident),
-        "incident.url": base_url + incident.status_url,
-        "service.slug": environment.service.slug,
-        "service.name": environment.service.name,
-        "environment.name": environment.name,
-        "environment.url": environment.public_url,
-        "organisation.name": incident.organisation.name,
-        "time.now": f"{timezone.localtime(timezone=get_organisation_time_zone(incident.organisation)):%H:%M %Z}",
-    }
-    deployments_by_prefix = {"release": release, "previous": release, "target": target}  # "previous" is an alias
-    for prefix, deployment in deployments_by_prefix.items():
-        if deployment:
-            variables[f"{prefix}.version"] = deployment.version
-            variables[f"{prefix}.reference"] = deployment.reference
-            variables[f"{prefix}.commit"] = deployment.commit
-    if release:
-        variables["release.flags"] = ", ".join(release.flags)
-    if rollback:
-        variables["rollback.url"] = base_url + reverse("rollbacks:detail", args=[rollback.pk])
-        variables["rollback.requester"] = rollback.requester_name
-        variables |= {f"inputs.{name}": value for name, value in rollback.inputs.items()}
-    return variables
-
-
-def _get_run_environment(incident: Incident, rollback: Rollback) -> Environment:
-    """Return the rollback's environment, reusing the incident's instance if it is the same, which saves a query."""
-    return incident.environment if rollback.environment_id == incident.environment_id else rollback.environment
-
-
-def _get_playbook_variables(definition: Definition) -> dict[str, object]:
-    inputs = {
-        f"inputs.{playbook_input.name}": playbook_input.default
-        for playbook_input in definition.inputs
-        if playbook_input.default
-    }
-    cadence = definition.update_cadence_minutes
-    return {"playbook.name": definition.name, "playbook.update_cadence_minutes": cadence, **inputs}
-
-
-def _fill_variables(text: str, variables: dict[str, object]) -> str:
-    """Substitute known variables. Unknown ones become `[[name]]`, which blocks posting until it is filled in."""
-    replacements = {name: variables.get(name) or f"[[{name}]]" for name in iter_names(text)}
-    filled = substitute(text, replacements)  # a list if the text is nothing but a list placeholder
-    if isinstance(filled, list):
-        return ", ".join(map(str, filled)).strip()
-    return str(filled).strip()
 
 
 ERROR_RATE_VARIABLE = "now.error_rate"

@@ -31,6 +31,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     ResolvedParameters,
     Risk,
+    ValueFormat,
     Verification,
     VerificationStatus,
 )
@@ -49,6 +50,7 @@ COMMAND_PARAMETERS = (
         kind="json",
         required=False,
         help='Values for the command\'s placeholders, for example {"migration": "0042"}.',
+        value_format=ValueFormat.ARGUMENT,
     ),
 )
 FINGERPRINT = Parameter(

@@ -24,6 +24,7 @@ from rollback_portal.sdk.contract import (
     Parameter,
     Provider,
     Risk,
+    ValueFormat,
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
@@ -33,8 +34,8 @@ EVENT = Action(
     name="event",
     title="Post an event",
     parameters=(
-        Parameter("title", "Title", help=f"Up to {MAX_TITLE_LENGTH} characters."),
-        Parameter("text", "Text", required=False, help="Markdown is not supported."),
+        Parameter("title", "Title", help=f"Up to {MAX_TITLE_LENGTH} characters.", value_format=ValueFormat.TEXT),
+        Parameter("text", "Text", required=False, help="Markdown is not supported.", value_format=ValueFormat.TEXT),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,

@@ -28,6 +28,7 @@ from rollback_portal.sdk.contract import (
     Parameter,
     Provider,
     Risk,
+    ValueFormat,
     Verification,
     VerificationStatus,
 )
@@ -39,8 +40,11 @@ from rollback_portal.sdk.outcomes import (
     classify_error_response,
 )
 
-PATH_PARAMETER = Parameter("path", "Path", help="Must start with “/”. Appended to the connection's base URL.")
+PATH_PARAMETER = Parameter(
+    "path", "Path", help="Must start with “/”. Appended to the connection's base URL.", value_format=ValueFormat.URL
+)
 BODY_PARAMETER = Parameter("json", "JSON body", kind="json", required=False)
+CONDITION_FORMATS = {"path": ValueFormat.URL, "json": ValueFormat.JSON}
 SUCCESS_HELP = (
     "The expected response: {status: 200 or [200, 204], json: required fields, contains: required text}. "
     "Defaults to any 2xx status."
@@ -70,7 +74,14 @@ SEND_ACTION = replace(
         Parameter("method", "Method", kind="choice", choices=METHODS),
         PATH_PARAMETER,
         BODY_PARAMETER,
-        Parameter("success", "Success condition", kind="json", help=SUCCESS_HELP),
+        Parameter(
+            "success",
+            "Success condition",
+            kind="json",
+            help=SUCCESS_HELP,
+            value_format=ValueFormat.VALUE,
+            member_formats=CONDITION_FORMATS,
+        ),
     ),
 )
 SET_ACTION = Action(
@@ -80,8 +91,23 @@ SET_ACTION = Action(
         Parameter("method", "Method", kind="choice", choices=WRITE_METHODS),
         PATH_PARAMETER,
         BODY_PARAMETER,
-        Parameter("success", "Success condition", kind="json", required=False, help=SUCCESS_HELP),
-        Parameter("observed", "Expected state", kind="json", help=OBSERVED_HELP),
+        Parameter(
+            "success",
+            "Success condition",
+            kind="json",
+            required=False,
+            help=SUCCESS_HELP,
+            value_format=ValueFormat.VALUE,
+            member_formats=CONDITION_FORMATS,
+        ),
+        Parameter(
+            "observed",
+            "Expected state",
+            kind="json",
+            help=OBSERVED_HELP,
+            value_format=ValueFormat.VALUE,
+            member_formats=CONDITION_FORMATS,
+        ),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,

@@ -5,12 +5,25 @@ from __future__ import annotations
 from rollback_portal.adapters.lighthouse import builds, preflight
 from rollback_portal.adapters.lighthouse.client import API
 from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_check_result, evaluate_measurement
-from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding, Parameter
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    Check,
+    CheckResult,
+    ConnectionConfig,
+    Field,
+    Finding,
+    Parameter,
+    ValueFormat,
+)
 
 CATEGORIES = ("performance", "accessibility", "best-practices", "seo", "pwa")
 CATEGORY_PARAMETER = Parameter("category", "Category", kind="choice", choices=CATEGORIES)
 URL_PARAMETER = Parameter(
-    "url", "Page", required=False, help="The URL as audited. Defaults to the lowest-scoring page."
+    "url",
+    "Page",
+    required=False,
+    help="The URL as audited. Defaults to the lowest-scoring page.",
+    value_format=ValueFormat.URL,
 )
 # Lighthouse CI reports individual builds by run time, so there is no minimum window. A window without a build is
 # reported as unknown.

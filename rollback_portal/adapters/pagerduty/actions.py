@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, ResourceKind, Risk
+from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, ResourceKind, Risk, ValueFormat
 
 MAX_SUMMARY_LENGTH = 1024
 INCIDENT_PARAMETER = Parameter(
@@ -24,15 +24,27 @@ TRIGGER = Action(
     name="trigger",
     title="Page on-call responders",
     parameters=(
-        Parameter("summary", "Summary", help="Up to 1024 characters."),
+        Parameter("summary", "Summary", help="Up to 1024 characters.", value_format=ValueFormat.MESSAGE),
         Parameter(
             "key",
             "Deduplication key",
             required=False,
             help="A custom key that later steps can use to acknowledge or resolve the incident.",
         ),
-        Parameter("details", "Details", required=False, help="Shown with the incident in PagerDuty."),
-        Parameter("url", "Link", required=False, help="A URL that responders can open from the incident."),
+        Parameter(
+            "details",
+            "Details",
+            required=False,
+            help="Shown with the incident in PagerDuty.",
+            value_format=ValueFormat.TEXT,
+        ),
+        Parameter(
+            "url",
+            "Link",
+            required=False,
+            help="A URL that responders can open from the incident.",
+            value_format=ValueFormat.URL,
+        ),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.KEYED,
@@ -44,7 +56,7 @@ TRIGGER = Action(
 NOTE = Action(
     name="note",
     title="Add a note to an incident",
-    parameters=(INCIDENT_PARAMETER, Parameter("content", "Text")),
+    parameters=(INCIDENT_PARAMETER, Parameter("content", "Text", value_format=ValueFormat.TEXT)),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
     undo="Delete the note in PagerDuty.",
@@ -69,7 +81,13 @@ RESOLVE = replace(
     title="Resolve an incident",
     parameters=(
         *INCIDENT_OR_KEY_PARAMETERS,
-        Parameter("resolution", "Resolution", required=False, help="Shown in the incident timeline."),
+        Parameter(
+            "resolution",
+            "Resolution",
+            required=False,
+            help="Shown in the incident timeline.",
+            value_format=ValueFormat.TEXT,
+        ),
     ),
     risk=Risk.DISRUPTIVE,
     undo="Reopen the incident in PagerDuty, or page again.",
@@ -77,7 +95,11 @@ RESOLVE = replace(
 STATUS_UPDATE = Action(
     name="status_update",
     title="Send a status update to stakeholders",
-    parameters=(INCIDENT_PARAMETER, Parameter("message", "Message"), Parameter("subject", "Subject", required=False)),
+    parameters=(
+        INCIDENT_PARAMETER,
+        Parameter("message", "Message", value_format=ValueFormat.TEXT),
+        Parameter("subject", "Subject", required=False, value_format=ValueFormat.TEXT),
+    ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="Send a correction. Stakeholders have already been notified.",
@@ -91,7 +113,7 @@ REQUEST_RESPONDERS = Action(
     title="Add responders to an incident",
     parameters=(
         INCIDENT_PARAMETER,
-        Parameter("message", "Message"),
+        Parameter("message", "Message", value_format=ValueFormat.TEXT),
         Parameter("users", "Users", kind="list", required=False, help="PagerDuty user IDs."),
         Parameter(
             "policies", "Escalation policies", kind="list", required=False, help="PagerDuty escalation policy IDs."

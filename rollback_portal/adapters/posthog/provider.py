@@ -27,6 +27,7 @@ from rollback_portal.sdk.contract import (
     ResolvedParameters,
     ResourceKind,
     Risk,
+    ValueFormat,
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig
 
@@ -35,7 +36,7 @@ ANNOTATION = Action(
     name="annotation",
     title="Add a chart annotation",
     parameters=(
-        Parameter("text", "Text", help=f"Up to {MAX_TEXT_LENGTH} characters."),
+        Parameter("text", "Text", help=f"Up to {MAX_TEXT_LENGTH} characters.", value_format=ValueFormat.TEXT),
         Parameter("time", "Time", kind="time", required=False, help="Defaults to the current time."),
     ),
     risk=Risk.SAFE,

@@ -16,7 +16,8 @@ from slack_sdk.models.blocks import ActionsBlock, Block, HeaderBlock, LinkButton
 from slack_sdk.models.blocks.basic_components import MarkdownTextObject
 
 from rollback_portal.sdk.capabilities.chat import MAX_MENTIONS, MENTION_CHANNEL, MENTION_HERE
-from rollback_portal.sdk.contract import Parameter
+from rollback_portal.sdk.contract import Parameter, ValueFormat
+from rollback_portal.sdk.shortening import shorten_text
 
 MAX_TEXT_LENGTH = 40_000  # Slack truncates longer text
 MAX_UPDATE_LENGTH = 4000  # chat.update rejects longer text
@@ -27,13 +28,27 @@ USER_ID_RE = re.compile(r"[UW][A-Z0-9]{2,40}\Z")
 MESSAGE_TS_RE = re.compile(r"[0-9]{1,12}\.[0-9]{1,6}")
 GROUP_ID_RE = re.compile(r"S[A-Z0-9]{2,40}\Z")
 RICH_MESSAGE_PARAMETERS = (
-    Parameter("title", "Title", required=False, help="Shown above the text. Up to 150 characters."),
-    Parameter("facts", "Fields", kind="list", required=False, help="Up to 10, in the format “Name: value”."),
+    Parameter(
+        "title",
+        "Title",
+        required=False,
+        help="Shown above the text. Up to 150 characters.",
+        value_format=ValueFormat.MESSAGE,
+    ),
+    Parameter(
+        "facts",
+        "Fields",
+        kind="list",
+        required=False,
+        help="Up to 10, in the format “Name: value”.",
+        value_format=ValueFormat.MESSAGE,
+    ),
     Parameter(
         "link",
         "Link",
         required=False,
         help="The URL that the message's button opens. Must start with https:// or http://.",
+        value_format=ValueFormat.URL,
     ),
     Parameter(
         "mentions",
@@ -154,11 +169,8 @@ def validate_message(parameters: Mapping[str, Any]) -> Sequence[str]:
 
 def truncate_for_update(escaped_text: str) -> str:
     """Shorten text to the limit of an edit, whether Slack counts characters or bytes."""
-    encoded = escaped_text.encode()
-    if len(encoded) <= MAX_UPDATE_LENGTH:
-        return escaped_text
-    prefix = encoded[: MAX_UPDATE_LENGTH - len("…".encode())].decode(errors="ignore")
-    return re.sub(r"&[a-z]{0,3}\Z", "", prefix) + "…"  # without a partial entity
+    text = shorten_text(escaped_text, MAX_UPDATE_LENGTH, lambda part: len(part.encode()))
+    return re.sub(r"&[a-z]{0,3}…", "…", text)  # without a partial entity
 
 
 def compute_digest(parameters: Mapping[str, object]) -> str:

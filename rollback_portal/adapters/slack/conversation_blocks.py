@@ -24,6 +24,7 @@ from rollback_portal.adapters.slack.blocks import (
 )
 from rollback_portal.adapters.slack.search import EVENT_TYPE
 from rollback_portal.sdk.capabilities.chat import Button, Message
+from rollback_portal.sdk.shortening import shorten_text
 
 MAX_BUTTON_TEXT_LENGTH, MAX_CONFIRMATION_LENGTH = 75, 300
 
@@ -71,17 +72,7 @@ def _format_text_with_mentions(message: Message, limit: int) -> str:
 
 def escape_and_truncate(text: str, limit: int) -> str:
     """Escape the text, truncating it so that the escaped form has at most `limit` characters."""
-    escaped = escape_text(text)
-    if len(escaped) <= limit:
-        return escaped
-    characters = []
-    remaining = limit - len("…")
-    for character in text:
-        remaining -= len(escape_text(character))
-        if remaining < 0:
-            break
-        characters.append(character)
-    return escape_text("".join(characters)) + "…"
+    return escape_text(shorten_text(text, limit, lambda part: len(escape_text(part))))
 
 
 def iter_blocks(message: Message) -> Iterator[Block]:

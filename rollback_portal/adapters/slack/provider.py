@@ -29,6 +29,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     ResolvedParameters,
     Risk,
+    ValueFormat,
     Verification,
     VerificationStatus,
 )
@@ -41,7 +42,11 @@ MESSAGE_HELP = "A Slack message timestamp, such as 1712345678.000100."
 POST = Action(
     name="post",
     title="Post a message",
-    parameters=(Parameter("text", "Text"), CHANNEL_PARAMETER, *blocks.RICH_MESSAGE_PARAMETERS),
+    parameters=(
+        Parameter("text", "Text", value_format=ValueFormat.MESSAGE),
+        CHANNEL_PARAMETER,
+        *blocks.RICH_MESSAGE_PARAMETERS,
+    ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
     undo="Post a correction. The message may already have been read.",
@@ -55,7 +60,7 @@ REPLY = replace(
     title="Reply in a thread",
     parameters=(
         Parameter("thread", "Thread", help=f"The thread's parent message. {MESSAGE_HELP}"),
-        Parameter("text", "Text"),
+        Parameter("text", "Text", value_format=ValueFormat.MESSAGE),
         CHANNEL_PARAMETER,
         Parameter("broadcast", "Also send to channel", kind="yes_no", required=False),
         *blocks.RICH_MESSAGE_PARAMETERS,
@@ -67,7 +72,7 @@ UPDATE = replace(
     title="Edit a message",
     parameters=(
         Parameter("message", "Message", help=MESSAGE_HELP),
-        Parameter("text", "Text"),
+        Parameter("text", "Text", value_format=ValueFormat.MESSAGE),
         CHANNEL_PARAMETER,
         *blocks.RICH_MESSAGE_PARAMETERS,
     ),

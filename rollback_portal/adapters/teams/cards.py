@@ -14,6 +14,7 @@ from email.utils import parseaddr
 from typing import Any
 
 from rollback_portal.sdk.capabilities.chat import MAX_MENTIONS, Button, Message
+from rollback_portal.sdk.shortening import shorten_text
 
 CARD_VERSION = "1.2"  # lowest with all we use; Teams mobile fully supports nothing later
 MAX_CARD_BYTES = 27 * 1024  # Teams allows 28 KB including its own overhead
@@ -64,10 +65,10 @@ def build_card(message: Message) -> dict[str, object]:
 def build_truncated_card(message: Message) -> dict[str, object]:
     """Build a message's card, truncating the text to fit the Teams size limit."""
     content = build_card(message)
-    text = message.text
-    while get_size_bytes(content) > MAX_CARD_BYTES and text:
-        text = text[: len(text) * 3 // 4]  # drop the last quarter
-        content = build_card(replace(message, text=f"{text}…"))
+    length = len(message.text)
+    while get_size_bytes(content) > MAX_CARD_BYTES and length:
+        length = length * 3 // 4
+        content = build_card(replace(message, text=shorten_text(message.text, length)))
     return content
 
 

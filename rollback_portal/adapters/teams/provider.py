@@ -26,6 +26,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     ResolvedParameters,
     Risk,
+    ValueFormat,
 )
 from rollback_portal.sdk.outcomes import always_returns_outcome, sanitise_text
 from rollback_portal.sdk.shared.post_only_chat import OutboundChat, build_message
@@ -37,13 +38,27 @@ CHANNEL = Parameter(
     help="The channel ID (app only). A workflow always posts to its configured channel.",
 )
 CARD_PARAMETERS = (
-    Parameter("title", "Title", required=False, help="Shown above the text. Up to 150 characters."),
-    Parameter("facts", "Fields", kind="list", required=False, help="Up to 10, in the format “Name: value”."),
+    Parameter(
+        "title",
+        "Title",
+        required=False,
+        help="Shown above the text. Up to 150 characters.",
+        value_format=ValueFormat.MESSAGE,
+    ),
+    Parameter(
+        "facts",
+        "Fields",
+        kind="list",
+        required=False,
+        help="Up to 10, in the format “Name: value”.",
+        value_format=ValueFormat.MESSAGE,
+    ),
     Parameter(
         "link",
         "Link",
         required=False,
         help="The URL that the message's button opens. Must start with https:// or http://.",
+        value_format=ValueFormat.URL,
     ),
     Parameter(
         "mentions",
@@ -56,7 +71,7 @@ CARD_PARAMETERS = (
 POST = Action(
     name="post",
     title="Post a message",
-    parameters=(Parameter("text", "Text"), CHANNEL, *CARD_PARAMETERS),
+    parameters=(Parameter("text", "Text", value_format=ValueFormat.MESSAGE), CHANNEL, *CARD_PARAMETERS),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="Post a correction. The message may already have been read.",
@@ -70,7 +85,7 @@ REPLY = replace(
     title="Reply in a thread",
     parameters=(
         Parameter("thread", "Thread", help="The ID of the thread's first message. Requires an app."),
-        Parameter("text", "Text"),
+        Parameter("text", "Text", value_format=ValueFormat.MESSAGE),
         CHANNEL,
         *CARD_PARAMETERS,
     ),
@@ -81,7 +96,7 @@ UPDATE = replace(
     title="Edit a message",
     parameters=(
         Parameter("message", "Message", help="The message ID returned by the step that posted it. Requires an app."),
-        Parameter("text", "Text"),
+        Parameter("text", "Text", value_format=ValueFormat.MESSAGE),
         CHANNEL,
         *CARD_PARAMETERS,
     ),

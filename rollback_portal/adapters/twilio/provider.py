@@ -25,6 +25,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     Reversibility,
     Risk,
+    ValueFormat,
     Verification,
     VerificationStatus,
 )
@@ -53,13 +54,19 @@ CALLBACK_PARAMETER = Parameter(
     "Status callback URL",
     required=False,
     help="Twilio sends delivery status updates to this URL.",
+    value_format=ValueFormat.URL,
 )
 TEXT = Action(
     name="text",
     title="Send an SMS",
     parameters=(
         RECIPIENTS_PARAMETER,
-        Parameter("text", "Text", help="Up to 1600 characters. Billed per 160-character segment."),
+        Parameter(
+            "text",
+            "Text",
+            help="Up to 1600 characters. Billed per 160-character segment.",
+            value_format=ValueFormat.MESSAGE,
+        ),
         CALLBACK_PARAMETER,
     ),
     risk=Risk.SAFE,
@@ -77,13 +84,14 @@ CALL = replace(
     title="Make a voice call",
     parameters=(
         RECIPIENTS_PARAMETER,
-        Parameter("text", "Spoken message", help="Read aloud twice, in English."),
+        Parameter("text", "Spoken message", help="Read aloud twice, in English.", value_format=ValueFormat.MESSAGE),
         CALLBACK_PARAMETER,
         Parameter(
             "acknowledgement_url",
             "Acknowledgement URL",
             required=False,
             help="Asks the recipient to press 1. Twilio posts the key to this URL, which must return TwiML.",
+            value_format=ValueFormat.URL,
         ),
     ),
     undo="Calls cannot be undone.",

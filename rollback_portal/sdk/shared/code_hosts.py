@@ -14,6 +14,7 @@ from rollback_portal.sdk.contract import (
     ConnectionConfig,
     Observation,
     ObservedState,
+    ValueFormat,
     Verification,
     VerificationStatus,
 )
@@ -251,8 +252,8 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         title=f"Open a {noun}",
         parameters=(
             Parameter("branch", "Branch", help="Source branch to merge into the connection's branch."),
-            Parameter("title", "Title"),
-            Parameter("text", "Description", required=False),
+            Parameter("title", "Title", value_format=ValueFormat.TEXT),
+            Parameter("text", "Description", required=False, value_format=ValueFormat.TEXT),
         ),
         idempotency_class=IdempotencyClass.FINDABLE,  # a retry can find the request that an earlier attempt opened
         undo=f"Close the {noun} in {terms.name}.",
@@ -356,7 +357,7 @@ def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
             Parameter("environment", "Environment", help=f"Environment name in {terms.name}, such as production."),
             Parameter("state", "State", kind="choice", choices=DEPLOYMENT_STATES),
             Parameter("commit", "Commit", required=False, help="Commit SHA. Defaults to the last deployed commit."),
-            Parameter("text", "Description", required=False, help=terms.text_limit_help),
+            Parameter("text", "Description", required=False, help=terms.text_limit_help, value_format=ValueFormat.TEXT),
         ),
         undo="Restore the previous status.",
     )

@@ -12,7 +12,7 @@ from anymail.utils import EmailAddress, parse_address_list
 from django.core.exceptions import ValidationError
 from django.core.validators import EmailValidator
 
-from rollback_portal.sdk.contract import Parameter
+from rollback_portal.sdk.contract import Parameter, ValueFormat
 from rollback_portal.sdk.outcomes import sanitise_text
 
 MAX_EMAIL_RECIPIENTS = 100
@@ -21,8 +21,8 @@ CONTROL_CHARACTER_RE = re.compile(r"[\x00-\x1f\x7f\x85\u2028\u2029]")
 UNSUBSCRIBE_URL_RE = re.compile(r"https?://[!-;=?-~]+")  # header-safe: no spaces or angle brackets
 EMAIL_PARAMETERS = (
     Parameter("to", "To", kind="list", help="Up to 100 email addresses. Each recipient gets a separate email."),
-    Parameter("subject", "Subject"),
-    Parameter("text", "Text"),
+    Parameter("subject", "Subject", value_format=ValueFormat.TEXT),
+    Parameter("text", "Text", value_format=ValueFormat.TEXT),
     Parameter("html", "HTML", required=False, help="HTML version of the message, sent along with the plain text."),
     Parameter(
         "unsubscribe",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from abc import abstractmethod
-from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
@@ -27,6 +26,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     ResolvedParameters,
     Risk,
+    ValueFormat,
     Verification,
     VerificationStatus,
 )
@@ -40,6 +40,7 @@ from rollback_portal.sdk.outcomes import (
     rejected_outcome,
     sanitise_text,
 )
+from rollback_portal.sdk.shortening import shorten_text
 
 OPEN_BUTTON_LABEL = "Open in Rollback Portal"
 URL_RE = re.compile(r"(https?://[\w.~:/?#@!$&+,;=%-]*[\w/=-])")
@@ -47,12 +48,19 @@ POST = Action(
     name="post",
     title="Post a message",
     parameters=(
-        Parameter("text", "Text"),
+        Parameter("text", "Text", value_format=ValueFormat.MESSAGE),
         # `channel` and `mentions` are accepted so that a playbook written for Slack or Teams still runs.
         Parameter("channel", "Channel", required=False, help="Ignored. A connection posts to one channel."),
-        Parameter("title", "Title", required=False, help="Shown above the text."),
-        Parameter("facts", "Fields", kind="list", required=False, help="Shown below the text, one per line."),
-        Parameter("link", "Link", required=False, help="A URL for the last line."),
+        Parameter("title", "Title", required=False, help="Shown above the text.", value_format=ValueFormat.MESSAGE),
+        Parameter(
+            "facts",
+            "Fields",
+            kind="list",
+            required=False,
+            help="Shown below the text, one per line.",
+            value_format=ValueFormat.MESSAGE,
+        ),
+        Parameter("link", "Link", required=False, help="A URL for the last line.", value_format=ValueFormat.URL),
         Parameter("mentions", "Mentions", kind="list", required=False, help="Ignored. No one is mentioned."),
     ),
     risk=Risk.SAFE,
@@ -172,20 +180,10 @@ class PostOnlyChat(OutboundChat):
         raise ProviderError(f"The portal cannot read accounts from {self.name}.")
 
     def render(self, message: Message) -> str:
-        """Return the escaped message. A long one is cut before its last line, if that has the link to the portal."""
+        """Return the escaped message. A long one is shortened first, so that no escape sequence is split."""
         links = [f"{button.text}: {button.url}" for button in message.buttons if button.url]
         text = "\n".join(filter(None, [message.title, message.text, *message.facts, *links])).strip()
-        if self._measure(text) <= self.max_message_length:
-            return self._escape(text)
-
-        body, _, last_line = text.rpartition("\n")
-        suffix = f"…\n{last_line}"
-        if not URL_RE.search(last_line) or self._measure(suffix) > self.max_message_length // 2:
-            body, suffix = text, "…"
-        # Cut before escaping, so that no escape sequence is split.
-        lengths = range(1, self.max_message_length)
-        length = bisect_right(lengths, self.max_message_length, key=lambda end: self._measure(body[:end] + suffix))
-        return self._escape(body[:length] + suffix)
+        return self._escape(shorten_text(text, self.max_message_length, self._measure))
 
     def _escape(self, text: str) -> str:
         parts = enumerate(URL_RE.split(text))  # URLs are at the odd indexes

@@ -17,13 +17,14 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     Reversibility,
     Risk,
+    ValueFormat,
 )
 from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.outcomes import sanitise_text
 
 MAX_STATUS_PAGE_TEXT_LENGTHS = {"name": 255, "body": 25_000}  # characters
 OPEN_INCIDENT_STATUSES = ("investigating", "identified", "monitoring")
-BODY = Parameter("body", "Message", help="Shown to visitors and subscribers.")
+BODY = Parameter("body", "Message", help="Shown to visitors and subscribers.", value_format=ValueFormat.TEXT)
 COMPONENTS = Parameter(
     "components",
     "Components",
@@ -68,14 +69,14 @@ def build_status_page_actions(
 ) -> tuple[Action, ...]:
     """Return the four status page actions. The options are the extra parameters that the provider supports."""
     incident_help = f"The {provider_name} incident ID, or the exact name of an open incident."
-    incident = Parameter("incident", "Incident", help=incident_help)
+    incident = Parameter("incident", "Incident", help=incident_help, value_format=ValueFormat.TEXT)
     status = Parameter("status", "Status", kind="choice", choices=OPEN_INCIDENT_STATUSES, required=False)
     initial_status = replace(status, help="Defaults to investigating.")
     new_status = replace(status, help="Leave blank to keep the current status.")
     create = Action(
         name="create",
         title="Create a status page incident",
-        parameters=(Parameter("name", "Name"), BODY, initial_status, *create_options),
+        parameters=(Parameter("name", "Name", value_format=ValueFormat.TEXT), BODY, initial_status, *create_options),
         risk=Risk.SAFE,
         idempotency_class=IdempotencyClass.FINDABLE,  # after a lost response, the result can be found by its marker
         undo=f"Resolve the incident or delete it in {provider_name}. Subscribers have already been notified.",

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Observation, ObservedState
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Observation, ObservedState, ValueFormat
 from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Parameter, Reversibility, Risk
 
 TRACKER_ROLE = "tracker"
@@ -39,13 +39,15 @@ def build_tracker_actions(
     `idempotency_class` applies to the actions that create something. `settle_seconds` is how long a new object may take
     to become searchable.
     """
-    issue = Parameter("issue", "Issue", help=help_texts.issue)
+    issue = Parameter("issue", "Issue", help=help_texts.issue, value_format=ValueFormat.TEXT)
     create = Action(
         name="create_issue",
         title="Create an issue",
         parameters=(
-            Parameter("title", "Title"),
-            Parameter("description", "Description", required=False, help=help_texts.text),
+            Parameter("title", "Title", value_format=ValueFormat.TEXT),
+            Parameter(
+                "description", "Description", required=False, help=help_texts.text, value_format=ValueFormat.TEXT
+            ),
             Parameter("priority", "Priority", kind="choice", required=False, choices=ISSUE_PRIORITIES),
             Parameter("status", "Status", required=False, help=help_texts.first_status),
             Parameter("labels", "Labels", kind="list", required=False, help=help_texts.labels),
@@ -63,14 +65,18 @@ def build_tracker_actions(
         create,
         name="comment",
         title="Comment on an issue",
-        parameters=(issue, Parameter("body", "Comment", help=help_texts.text)),
+        parameters=(issue, Parameter("body", "Comment", help=help_texts.text, value_format=ValueFormat.TEXT)),
         undo=f"Delete the comment in {help_texts.name}. Notifications may already have been sent.",
     )
     link = replace(
         create,
         name="link",
         title="Add a link to an issue",
-        parameters=(issue, Parameter("url", "URL"), Parameter("title", "Title")),
+        parameters=(
+            issue,
+            Parameter("url", "URL", value_format=ValueFormat.URL),
+            Parameter("title", "Title", value_format=ValueFormat.TEXT),
+        ),
         undo=f"Delete the link in {help_texts.name}.",
     )
     set_status = replace(
@@ -89,7 +95,7 @@ def build_tracker_actions(
 def build_issue_status_check(help_texts: TrackerHelpTexts, roles: tuple[str, ...] = ()) -> Check:
     """Return the check that an issue has a given status, used to confirm that prerequisite work is done."""
     parameters = (
-        Parameter("issue", "Issue", help=help_texts.issue),
+        Parameter("issue", "Issue", help=help_texts.issue, value_format=ValueFormat.TEXT),
         Parameter("status", "Status", help=help_texts.status),
     )
     return Check("issue_status", "Issue has the expected status", parameters, roles=roles)

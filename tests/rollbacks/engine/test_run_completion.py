@@ -56,8 +56,8 @@ def test_cancellation_resets_running_manual_step_to_pending(scenario: Any) -> No
     assert rollback.steps.get().state == "pending"
 
 
-def test_overlong_checklist_item_is_truncated_and_run_succeeds(scenario: Any) -> None:
+def test_long_checklist_item_is_kept_whole(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING + f"records: [{'Tell the whole story. ' * 40}]"))
     assert scenario.run(rollback, seconds=30).state == "succeeded"
     (item,) = Item.objects.filter(checklist__rollback_id=rollback.pk)
-    assert len(item.text) == 500
+    assert item.text.count("Tell the whole story.") == 40

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import html
 import json
+from datetime import datetime
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -70,3 +72,14 @@ def test_plain_value_stays_in_place(summary: object, text: str) -> None:
 )
 def test_value_stays_in_code_unless_it_could_escape(template: str, summary: str, stays: bool) -> None:
     assert (f"purge '{summary}'" in render_instructions(template, summary)) is stays
+
+
+def test_empty_value_is_marked_in_prose_but_not_in_a_command() -> None:
+    text = render_instructions("Tell support: {incident.summary} Run `purge {incident.summary}`.", "")
+    assert text == "Tell support: (incident summary not set) Run `purge `."
+
+
+def test_time_is_local_in_prose_and_utc_in_a_command() -> None:
+    time = datetime(2026, 12, 5, 8, 30, tzinfo=ZoneInfo("Asia/Tokyo"))
+    text = render_instructions("To {incident.summary}: `restore {incident.summary}`", time)
+    assert text == "To 5 Dec 2026, 08:30 JST: `restore 2026-12-04T23:30:00Z`"

@@ -48,6 +48,24 @@ class DryRunStep(ResponseSchema):
         return cls(position=position, name=name, observations=observations, expected_action=prediction.expected_action)
 
 
+class DryRunChecklistItem(ResponseSchema):
+    """A checklist item as responders would read it."""
+
+    text: str
+    role: str = Field(description="The name of the assigned role, or empty.")
+    due_minutes: int | None
+    due_business_days: int | None
+    verified_by: str = Field(description="The step whose success completes it, or empty.")
+
+
+class DryRunChecklist(ResponseSchema):
+    """A checklist that the run would open."""
+
+    title: str
+    when: str = Field(description="`before`, `during` or `after` the run.")
+    items: list[DryRunChecklistItem]
+
+
 class DryRunActualRollback(ResponseSchema):
     """The rollback that was actually run for the incident."""
 
@@ -77,6 +95,7 @@ class DryRunResponse(ResponseSchema):
     findings: list[PlanFinding]
     issues: list[DryRunIssue]
     steps: list[DryRunStep]
+    checklists: list[DryRunChecklist]
     actual_rollback: DryRunActualRollback | None
 
     @classmethod
@@ -91,5 +110,6 @@ class DryRunResponse(ResponseSchema):
             issues=[DryRunIssue.model_validate(issue) for issue in dry_run.issues],
             # Each row describes a step, with its StepPrediction under "foreseen".
             steps=[DryRunStep.from_prediction(row["position"], row["name"], row["foreseen"]) for row in dry_run.rows],
+            checklists=[DryRunChecklist.model_validate(checklist) for checklist in dry_run.checklists],
             actual_rollback=DryRunActualRollback.find_for(dry_run),
         )
