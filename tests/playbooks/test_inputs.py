@@ -1,5 +1,7 @@
 """Proposal inputs are validated against the playbook's input definitions."""
 
+from datetime import UTC
+
 import pytest
 from django.utils import timezone
 
@@ -80,11 +82,9 @@ def test_naive_time_uses_current_time_zone():
 def test_number_input_is_converted_for_actions():
     inputs = resolve_inputs(PLAYBOOK, {"impact": "7", "share": "12.5"})
     # "share" is a number input and is converted; "impact" is a text input and stays a string.
-    assert (to_placeholder_values(PLAYBOOK, inputs)["share"], to_placeholder_values(PLAYBOOK, inputs)["impact"]) == (
-        12.5,
-        "7",
-    )
-    assert to_placeholder_values(PLAYBOOK, resolve_inputs(PLAYBOOK, {"impact": "none"}))["share"] == ""
+    values = to_placeholder_values(PLAYBOOK, inputs, UTC)
+    assert (values["inputs.share"], values["inputs.impact"]) == (12.5, "7")
+    assert to_placeholder_values(PLAYBOOK, resolve_inputs(PLAYBOOK, {"impact": "none"}), UTC)["inputs.share"] == ""
 
 
 @pytest.mark.parametrize(("user_input", "expected"), [

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from urllib.parse import quote
 
 from django.utils.text import capfirst
 
@@ -57,6 +58,7 @@ def list_step_results(
     hidden_names = _list_free_text_inputs(proposal_input)
     typed_values = [plan.values.get(name) for name in hidden_names]
     secrets = [str(text) for value in typed_values for text in (value if isinstance(value, list) else [value]) if text]
+    secrets += [quote(secret, safe="") for secret in secrets]  # as they appear in a URL
     # Planning adds and omits steps, so a step's position in the plan differs from that in the playbook.
     unmatched = dict(enumerate(plan.selected_steps, start=1))
     omitted = list(plan.omitted)
