@@ -20,11 +20,10 @@ from apps.playbooks.definition.rendering import RenderError, render_parameters
 from apps.playbooks.definition.vocabulary import Audience
 from apps.playbooks.file_format.writer import to_document
 from apps.playbooks.linter.approvals import iter_checklist_items
-from apps.playbooks.linter.findings import Finding, error, warning
+from apps.playbooks.linter.findings import ERROR, WARNING, Finding, error, warning
 from apps.playbooks.linter.messages import iter_strings
 from rollback_portal.sdk.contract import Parameter
 
-CODE = "unfilled_placeholder"
 # The fields that a run fills in, or never shows, by their stored names.
 FILLED_PATH_RE = re.compile(
     r"losses|records|messages\[\d+\]\.(?:text|subject|channel)"
@@ -39,9 +38,11 @@ def check_placeholders_filled(definition: Definition, catalogue: Catalogue) -> I
     for path, template, unavailable in _iter_templates(definition):
         for name in dict.fromkeys(iter_nested_names(template)):
             if message := get_name_error(name, inputs):
-                yield error(CODE, path, message)
+                yield error("unfilled_placeholder", path, message)
             elif name in unavailable:
-                yield error(CODE, path, f"{{{name}}} has no value when this field is filled in.", "Remove it.")
+                yield error(
+                    "unfilled_placeholder", path, f"{{{name}}} has no value when this field is filled in.", "Remove it."
+                )
 
 
 def check_placeholders_supported(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -50,12 +51,16 @@ def check_placeholders_supported(definition: Definition, catalogue: Catalogue) -
     for path, text in iter_strings(to_document(definition)):
         names = [name for name in iter_names(text) if not get_name_error(name, inputs)]
         if names and not FILLED_PATH_RE.match(path):
-            report = warning if path == "background" else error  # it may explain the playbook's placeholders
-            yield report(CODE, path, f"{{{names[0]}}} is not replaced in this field.", "Replace it with text.")
+            level = WARNING if path == "background" else ERROR  # it may explain the playbook's placeholders
+            message = f"{{{names[0]}}} is not replaced in this field."
+            yield Finding(level, "unfilled_placeholder", message, "Replace it with text.", path)
     for path, step in _iter_steps(definition):
         if names := _list_unfilled_keys(step, catalogue):
             yield error(
-                CODE, path, f"{{{names[0]}}} cannot name a parameter or an argument.", "Replace it with the name."
+                "unfilled_placeholder",
+                path,
+                f"{{{names[0]}}} cannot name a parameter or an argument.",
+                "Replace it with the name.",
             )
 
 
@@ -65,7 +70,7 @@ def check_public_placeholders(definition: Definition, catalogue: Catalogue) -> I
         names = INTERNAL_PLACEHOLDERS.intersection(iter_nested_names([message.subject, message.text]))
         if names and message.audience is Audience.PUBLIC:
             text = f"{{{min(names)}}} is internal, so the sender of this public message must replace it."
-            yield warning(CODE, f"messages[{index}]", text, "Remove it, or use an input.")
+            yield warning("unfilled_placeholder", f"messages[{index}]", text, "Remove it, or use an input.")
 
 
 def _iter_steps(definition: Definition) -> Iterator[tuple[str, Step]]:
