@@ -28,5 +28,10 @@ from apps.status_pages.updates.posting import (
     list_receiving_audiences,
     lock_incident,
 )
-from apps.status_pages.updates.resolution import find_audience_awaiting_resolution, get_resolution_text
+from apps.status_pages.updates.resolution import (
+    describe_cancelled_runs,
+    find_audience_awaiting_resolution,
+    get_resolution_text,
+    list_resolution_effects,
+)
 from apps.status_pages.updates.variables import get_incident_variables
