@@ -27,6 +27,7 @@ from apps.releases.targets import check_default_target, list_targets
 from apps.releases.tracking import HostReport, apply_host_report, fetch_host_report
 from apps.rollbacks.advice import PlanPreview, build_anonymous_requester, build_unsaved_incident, preview_plan
 from apps.rollbacks.planning import choose_target, needs_target, select_default_playbook
+from apps.rollbacks.planning.plan_types import get_playbook_name
 
 HOST_TIMEOUT_SECONDS = 10.0
 MAX_SMALL_TEAM_SIZE = 2
@@ -71,7 +72,7 @@ class CheckContext:
         if self.plan is None:
             return [step for step in self.definition.steps if not step.only_if] if self.definition else []
         # An action over an empty list, such as the flags of a release without any, sends no request.
-        empty_step_names = {spec["name"] for spec in self.plan.steps if spec.get("parts") == []}
+        empty_step_names = {get_playbook_name(spec) for spec in self.plan.steps if spec.get("parts") == []}
         return [step for step in self.plan.definition.steps if step.name not in empty_step_names]
 
     @cached_property

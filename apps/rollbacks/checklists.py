@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from uuid import UUID
 
@@ -28,6 +29,7 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.plan_types import get_playbook_name, load_plan
 from apps.rollbacks.planning.proposal_input import build_checklist_values, load_proposal_input
 from apps.rollbacks.states import FINAL_STATES, StepKind, StepState
 from apps.timeline.audit_log import SYSTEM
@@ -98,6 +100,8 @@ def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetim
     An item is omitted if the step that verifies it has already passed.
     """
     verified_steps = _get_verified_steps(run.pk)
+    step_names = {get_playbook_name(spec): spec["name"] for spec in load_plan(run)["steps"]}
+    items = [replace(item, verified_by=step_names.get(item.verified_by, item.verified_by)) for item in items]
     return [
         {
             "text": item.text,

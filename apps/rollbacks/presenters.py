@@ -10,7 +10,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from apps.approvals.rules import expand_slots
 from apps.deployments.models import Deployment, Environment
-from apps.playbooks.definition import Definition
+from apps.playbooks.definition import Definition, iter_nested_names, label_placeholders, render_free_text
 from apps.playbooks.library import get_definition
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.interventions.open_step import OpenStep, find_open_step
@@ -21,6 +21,7 @@ from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.formatting import list_destructive_previews
 from apps.rollbacks.planning.plan_types import PlanDocument, SchemaVerdictSpec, load_plan
+from apps.rollbacks.planning.proposal_input import build_checklist_values, load_proposal_input
 from apps.rollbacks.planning.schema_compatibility import get_plan_verdict
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles
 from apps.rollbacks.states import RollbackState
@@ -93,6 +94,14 @@ class LoadedRun:
 
 
 Member = LoadedRun | ProposalPreview
+
+
+def _list_prerequisites(member: Member) -> list[str]:
+    texts = member.definition.preconditions
+    if isinstance(member, LoadedRun) and any(iter_nested_names(texts)):
+        values = build_checklist_values(load_proposal_input(member.rollback))
+        return [render_free_text(text, values) for text in texts]
+    return list(map(label_placeholders, texts))
 
 
 @dataclass(frozen=True)
@@ -202,7 +211,7 @@ class PlanReview:
 
     @property
     def precautions(self) -> list[str]:
-        return [item.text for item in group_by_value(self.members, lambda member: member.definition.preconditions)]
+        return [item.text for item in group_by_value(self.members, _list_prerequisites)]
 
     @property
     def code_changes(self) -> list[SharedItem[Member]]:

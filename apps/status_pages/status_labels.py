@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from apps.incidents.states import IncidentState
 from apps.playbooks.definition import Operation
+from rollback_portal.sdk.shortening import LOSS_NOTICE_LABEL
 
 S = IncidentState
 
@@ -129,7 +130,7 @@ NO_NEXT_UPDATE = "No update scheduled"
 FAILED_CHECKS = "Recent checks found errors"
 INSTRUCTIONS = "What you need to do"
 INSTRUCTIONS_KEPT = f"“{INSTRUCTIONS}” is still shown. Anyone who may send updates can withdraw it in the portal."
-DATA_LOSS_NOTICE = "Data loss notice"
+DATA_LOSS_NOTICE = LOSS_NOTICE_LABEL
 RESOLVED_AFTER, RUN_DURATION = "Resolved after", "in"
 OPEN_INCIDENT, ALSO_OPEN = "Still open", "Also open"
 OTHER_OPEN_INCIDENTS = "Other open incidents"

@@ -10,16 +10,51 @@ from typing import Any
 
 from rollback_portal.sdk.contract import ActionCall, Provider, ValueFormat
 
+# Messages introduce data loss with these labels: a statement is one line, and a notice runs to the message's link.
+LOSS_STATEMENT_LABEL = "Data loss"
+LOSS_NOTICE_LABEL = "Data loss notice"
+LONG_LOSS_NOTICE = f"{LOSS_STATEMENT_LABEL}: The notice is too long for this message. Read it on the incident's page."
+MIN_OPENING_LENGTH = 40  # of the text before a notice, so that readers know what it is about
+_LOSS_RE = re.compile(rf"^{LOSS_STATEMENT_LABEL}: .*|^{LOSS_NOTICE_LABEL}: (?s:.*?)(?=\n+https?://\S+\Z|\Z)", re.M)
 _LINK_RE = re.compile(r"https?://\S+")
 _BREAK_RE = re.compile(r"\n|(?<=[.!?]) ")  # before a line or a sentence
+
+
+def format_loss_statement(text: str) -> str:
+    """Return the line of a message that states a loss, which `shorten_text` never cuts."""
+    return f"{LOSS_STATEMENT_LABEL}: {' '.join(text.split())}"
+
+
+def has_loss_notice(text: str) -> bool:
+    return bool(_LOSS_RE.search(text))
 
 
 def shorten_text(text: str, max_length: int, measure: Callable[[str], int] = len) -> str:
     """Return the text, with “…” in place of its middle if it is too long. `measure` gives a text's size as it is sent.
 
-    The last link stays. So do the last lines and sentences, up to half of the limit, because a message ends with what
-    readers must do and what was lost.
+    The last link stays. A notice of data loss stays whole or, if it cannot fit, is replaced by `LONG_LOSS_NOTICE`.
     """
+    if measure(text) <= max_length:
+        return text
+    notices = list(_LOSS_RE.finditer(text))
+    if not notices:
+        return _cut_middle(text, max_length, measure)
+    before = "\n".join(filter(None, (part.strip() for part in _LOSS_RE.split(text[: notices[-1].start()]))))
+    after = text[notices[-1].end() :].strip()
+    link = "".join(_LINK_RE.findall(f"{before}\n{after}")[-1:])
+    link_size = measure(f"… {link} ") if link else 0
+    min_before = min(measure(before), MIN_OPENING_LENGTH + (0 if link in after else link_size))
+    min_after = min(measure(after), measure("…") + (link_size if link in after else 0))
+    for notice in ("\n".join(match[0] for match in notices), LONG_LOSS_NOTICE):
+        room = max_length - measure(f"\n{notice}\n")
+        if (spare := room - min_before - min_after) >= 0:
+            ending = _cut_middle(after, max(min_after + spare // 2, room - measure(before)), measure)
+            return "\n".join(filter(None, [_cut_middle(before, room - measure(ending), measure), notice, ending]))
+    return _cut_middle(f"{LONG_LOSS_NOTICE} {link}".strip(), max_length, measure)
+
+
+def _cut_middle(text: str, max_length: int, measure: Callable[[str], int]) -> str:
+    """Keep the last link, and the last lines and sentences up to half of the limit, as they say what to do."""
     if measure(text) <= max_length:
         return text
     breaks = [*(match.start() for match in _BREAK_RE.finditer(text)), len(text)]

@@ -45,7 +45,7 @@ def test_example_playbook_is_parsed():
     assert playbook.steps[0].parameters == {"flags": "{release.flags}"}
     assert playbook.steps[3].check.path == "/api/health"
     assert playbook.steps[4].on_failure is OnFailure.CONTINUE
-    assert playbook.required_roles == {"flags", "hosting", "cache", "chat"}
+    assert playbook.required_roles == {"flags", "hosting", "cache"}
     assert [step.line for step in playbook.steps] == [6, 7, 8, 9, 10]
 
 
@@ -78,7 +78,7 @@ def test_every_field_is_parsed():
     assert [str(condition) for condition in playbook.steps[3].only_if][1] == "not release.reversible_migrations"
     assert (playbook.steps[3].enables, playbook.steps[4].disables) == ("maintenance", "maintenance")
     assert playbook.verification[0].checks[0].check.path == "/api/health"
-    assert playbook.required_roles == {"cache", "chat", "metrics"}
+    assert playbook.required_roles == {"cache", "metrics"}
 
 
 def test_missing_approvals_use_default():

@@ -52,6 +52,7 @@ def test_machines_read_the_value_that_was_entered(value):
         ("{inputs.a}/health", "https://shop.example/eu", "https://shop.example/eu/health"),
         ("https://shop.example{inputs.a}", "/a/b?c=d", "https://shop.example/a/b?c=d"),
         ("https://{inputs.a}/x", "shop.example:8443", "https://shop.example:8443/x"),
+        ("/v2{inputs.a}", "/a b/c", "/v2/a%20b/c"),
         ("/login?next={inputs.a}", "/a?b", "/login?next=%2Fa%3Fb"),
         ("/restore?at={inputs.a}", TIME, "/restore?at=2026-12-04T23%3A30%3A00Z"),
     ],
@@ -77,6 +78,12 @@ def test_input_cannot_name_a_parameter_and_other_keys_stay_text():
     assert render_call("http", "set", templates, a="path") == templates
 
 
+def test_unknown_names_in_a_published_revision_stay_text():
+    keys = {"{service.id}": 1, "{{service.name}}": 2}
+    assert substitute(keys, {"service.name": "Shop"}, ValueFormat.JSON) == {"{service.id}": 1, "{service.name}": 2}
+    assert render_free_text("{service.id} {target.version}", {}) == "{service.id} (target version not set)"
+
+
 def test_people_get_local_times_and_undeclared_parameters_get_utc():
     assert render_call("slack", "post", {"text": "{inputs.a}"}, a=TIME) == {"text": "5 Dec 2026, 08:30 JST"}
     parameters = render_parameters({"at": "{inputs.a}"}, {"inputs.a": TIME}, [Parameter("at", "At")])
@@ -94,10 +101,13 @@ def test_rendered_text_is_not_filled_again(parts):
 @pytest.mark.parametrize(
     ("fields", "level"),
     [
-        ({"checklists": [{"title": "A", "items": ["Tell {target.verson}"]}]}, "error"),
-        ({"checklists": [{"title": "{inputs.team}", "items": ["A"]}]}, "error"),
-        ({"documentation_tasks": ["{now.error_rate}"]}, "error"),
-        ({"steps": [{"name": "Deploy {target.version}", "manual": "A"}]}, "error"),
+        ({"checklists": [{"title": "A", "items": ["Tell {target.verson}"]}]}, "warning"),
+        ({"checklists": [{"title": "{inputs.team}", "items": ["A"]}]}, "warning"),
+        ({"documentation_tasks": ["{now.error_rate}"]}, "warning"),
+        ({"steps": [{"name": "Deploy {target.version}", "manual": "A"}]}, None),
+        ({"steps": [{"name": "At {time.now}", "manual": "A"}]}, "warning"),
+        ({"summary": "Restores {target.version}"}, "warning"),
+        ({"preconditions": ["{target.version} is built"]}, None),
         ({"steps": [{"name": "A", "manual": "At {time.now}"}]}, "error"),
         ({"steps": [{"name": "A", "manual": "A", "expect": "{target.verson}"}]}, "error"),
         ({"steps": [{"name": "A", "use": "flags.request", "with": {"json": {"{inputs.flag}": 1}}}]}, "error"),

@@ -8,7 +8,7 @@ from apps.providers.registry import get_provider
 from rollback_portal.adapters.slack import blocks, conversation_blocks
 from rollback_portal.sdk.capabilities.chat import Message
 from rollback_portal.sdk.contract import ActionCall
-from rollback_portal.sdk.shortening import fit_message, shorten_text
+from rollback_portal.sdk.shortening import LONG_LOSS_NOTICE, fit_message, shorten_text
 
 LINK = "https://portal.example/incidents/7/"
 NOTICE = "Orders placed since 08:30 are lost."
@@ -59,3 +59,28 @@ def test_slack_edit_keeps_the_correction_and_the_link():
     text = conversation_blocks.build_update_payload("C1", message, "marker", "1.2")["text"]
     assert len(text.encode()) <= blocks.MAX_UPDATE_LENGTH
     assert text.endswith(f"Use server B.\n{LINK}")
+
+
+@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("label", ["Data loss", "Data loss notice"])
+def test_loss_notice_is_whole_or_replaced(label, seed):
+    notice = f"{label}: " + (NOTICE + ("\n\n" if "notice" in label else " ")) * (seed // 2) + "Заказы."
+    after = "" if "notice" in label else build_text(seed, seed % 3 * 200)
+    message = f"Checkout is down. {build_text(seed, 600)}\n{notice}\n{after}\n{LINK}"
+    text = shorten_text(message, 600, lambda part: len(part.encode()))
+    assert len(text.encode()) <= 600
+    assert text.startswith("Checkout is down.")
+    assert text.endswith(LINK)
+    if seed < 26:
+        assert notice in text
+    elif seed >= 28:
+        assert LONG_LOSS_NOTICE in text
+        assert NOTICE not in text
+
+
+@pytest.mark.parametrize(("count", "expected"), [(30, f"{NOTICE} " * 30), (60, LONG_LOSS_NOTICE)], ids=["fits", "long"])
+def test_sms_shortens_other_text_before_a_loss(count, expected):
+    text = f"{'Trace. ' * 400}\nData loss: {f'{NOTICE} ' * count}\n{LINK}"
+    call = fit_message(get_provider("twilio"), ActionCall("text", {"to": ["+61400000000"], "text": text}))
+    assert expected in call.parameters["text"]
+    assert call.parameters["text"].endswith(LINK)

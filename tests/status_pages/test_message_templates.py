@@ -5,13 +5,17 @@ from __future__ import annotations
 import re
 
 import pytest
+from django.urls import reverse
 
+from apps.communications.incidents.routes import build_route_message
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks import lifecycle
 from apps.status_pages.models import Update
+from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.message_templates import list_templates, render_template
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk.shortening import LONG_LOSS_NOTICE, shorten_text
 from tests.incidents.factories import create_live_deployment
 from tests.providers.factories import ConnectionFactory
 
@@ -160,3 +164,24 @@ def test_template_withholds_internal_values_from_the_public(api_client_for, ian,
     assert client.post(path, {"audience": "public", "template": "Cause"}).json()["missing"] == ["incident.summary"]
     update = client.post(path, {"audience": "internal", "template": "Cause"}).json()
     assert update["text"] == "{service.name} is shown: The password leaked."
+
+
+@pytest.mark.parametrize("field", ["text", "subject", "instructions", "data_loss_notice"])
+def test_composer_names_an_unfilled_placeholder_and_keeps_the_input(browser_for, ian, incident, field):
+    browser, url = browser_for(ian), reverse("status_pages:compose", args=[incident.pk])
+    fields = {"audience": ["internal", "public"], "text": "Slow", field: "See {incident.url} {incident.afected}"}
+    error = "Replace {incident.afected} with text"
+    assert error in browser.post(url, {**fields, "show": "preview"}).text
+    response = browser.post(url, fields)
+    assert (response.status_code, list(response.context["form"].errors)) == (422, [field])
+    assert error in response.text
+    assert fields[field] in response.text
+    assert not incident.updates.exists()
+
+
+@pytest.mark.parametrize(("count", "has_link"), [(1, False), (100, True)])
+def test_long_loss_notice_gives_stakeholder_rules_a_link(ian, incident, count, has_link):
+    notice = "Orders are lost. " * count
+    update = post_update(incident, by=ian, audience="stakeholder", text="Restored", data_loss_notice=notice)
+    text = shorten_text(build_route_message(update, "stakeholder").body, 1000)
+    assert (text.endswith(incident.status_url), LONG_LOSS_NOTICE in text) == (has_link, has_link)

@@ -21,6 +21,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import find_fetched_changes, get_planned_effects
 from apps.rollbacks.planning import find_schema_risk, list_remarks
 from apps.timeline.models import Event
+from rollback_portal.sdk.shortening import format_loss_statement
 
 MAX_CHANGE_SUMMARIES = 3
 MAX_REMARKS = 6
@@ -105,7 +106,7 @@ class ApprovalMessage:
         remarks = _deduplicate(remark for request in requests for remark in self.remarks[request])
         lines = []
         if losses:
-            lines.append(f"Data loss: {_summarise_statements(losses)}")
+            lines.append(format_loss_statement(_summarise_statements(losses)))
         if risks:
             lines.append(f"Risk: {_summarise_statements(risks)}")
         return lines + remarks[:MAX_REMARKS]

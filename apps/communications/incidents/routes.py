@@ -22,7 +22,7 @@ from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.events import CLIENTS_MARKED, IDENTIFIED, RECOVERY_STARTED
-from apps.incidents.models import Client
+from apps.incidents.models import Client, Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.audiences import is_internal_channel
 from apps.notifications.formats import get_call_builder, get_chat_provider, get_message_role, is_email_provider
@@ -35,8 +35,9 @@ from apps.providers.connections import DecryptionError, EncryptionKeysError, loa
 from apps.providers.models import Connection
 from apps.status_pages import events
 from apps.status_pages.merged_instructions import filter_for_route
-from apps.status_pages.models import NotifiedStatus, Route, RouteTiming, Update
+from apps.status_pages.models import NotifiedStatus, Route, RouteTiming, StatusPage, Update
 from apps.status_pages.permissions import may_post_update
+from apps.status_pages.public_urls import get_page_url
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.status_labels import MessageText
 from apps.status_pages.subscribers import get_end_records, list_past_recipients, record_message, record_update
@@ -53,7 +54,9 @@ from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
 from rollback_portal.sdk.shared.post_only_chat import OutboundChat
+from rollback_portal.sdk.shortening import has_loss_notice
 
+MAX_UNLINKED_LENGTH = 900  # fits every chat, even if escaping doubles it
 UNASSESSED_STATES = (IncidentState.INVESTIGATING,)
 
 
@@ -147,10 +150,23 @@ def send_to_newly_due_routes(event: Event) -> int:
 
 
 def build_route_message(update: Update, route_audience: str, restricted: Collection[Update] = ()) -> MessageText:
-    """Return the subject and body that a notification rule sends. Only internal rules get a link to the portal."""
-    link = f"{settings.BASE_URL}{update.incident.status_url}" if route_audience == Visibility.INTERNAL else ""
-    lines = (update.headline, format_message_text(update, restricted), _format_next_update(update), link)
+    """Return the subject and body that a notification rule sends.
+
+    An external rule gets a link only if a chat might have no room for the notice of data loss.
+    """
+    text = format_message_text(update, restricted)
+    needs_link = route_audience == Visibility.INTERNAL or (len(text) > MAX_UNLINKED_LENGTH and has_loss_notice(text))
+    link = _get_status_url(update.incident, route_audience) if needs_link else ""
+    lines = (update.headline, text, _format_next_update(update), link)
     return MessageText(update.headline, "\n".join(line for line in lines if line))
+
+
+def _get_status_url(incident: Incident, audience: str) -> str:
+    """Return the page on which the audience can read the incident's updates, or "" if it has none."""
+    if audience != Visibility.PUBLIC:
+        return f"{settings.BASE_URL}{incident.status_url}"
+    is_open = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True).exists()
+    return f"{get_page_url(incident.organisation.slug)}#incident-{incident.pk}" if is_open else ""
 
 
 def _resolve_for_past_routes(update: Update) -> int:

@@ -33,6 +33,7 @@ from apps.rollbacks.progress import list_active_toggles
 from apps.rollbacks.states import RollbackState, StageState
 from apps.status_pages.updates import list_templates
 from apps.timeline.models import Visibility
+from rollback_portal.sdk.shortening import format_loss_statement
 from rollback_portal.text import join_names
 
 STARTED_TEMPLATE_NAME = "rollback started"  # name of the playbook message to use
@@ -153,7 +154,8 @@ def find_successor(run: Rollback) -> Deployment | None:
 
 
 def _describe_losses(run: Rollback) -> list[str]:
-    return [f"Data loss: {loss}" for loss in get_losses(prefetch_loss_data(Rollback.objects.filter(pk=run.pk)).get())]
+    losses = get_losses(prefetch_loss_data(Rollback.objects.filter(pk=run.pk)).get())
+    return list(map(format_loss_statement, losses))
 
 
 def _get_end_label(run: Rollback) -> str:

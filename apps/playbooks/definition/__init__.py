@@ -56,13 +56,16 @@ from apps.playbooks.definition.playbook import (
     PromotionStep,
     Stage,
     Step,
+    makes_changes,
 )
 from apps.playbooks.definition.rendering import (
     RenderError,
     describe_unset,
     format_value,
     is_blank,
+    label_placeholders,
     render_free_text,
+    render_name,
     render_parameters,
     render_text,
     substitute,

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from apps.playbooks.definition.guidance import Checklist, ChecklistItem
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.rendering import render_free_text
+from apps.playbooks.definition.rendering import render_free_text, render_name
 
 DOCUMENTATION_CHECKLIST_TITLE = "Post-rollback checklist"
 
@@ -31,7 +31,12 @@ def preview_checklists(
     previews = []
     for checklist in list_checklists(definition):
         items = [
-            replace(item, text=render_free_text(item.text, values), role=role_names.get(item.role, item.role))
+            replace(
+                item,
+                text=render_free_text(item.text, values),
+                role=role_names.get(item.role, item.role),
+                verified_by=render_name(item.verified_by, values),
+            )
             for item in checklist.items
         ]
         previews.append(Checklist(render_free_text(checklist.title, values), checklist.when, tuple(items)))

@@ -218,6 +218,10 @@ class GateStep(Step):
     """An approval gate: sends nothing, and waits until the people in `approvals` have approved."""
 
 
+def makes_changes(step: Step) -> bool:
+    return isinstance(step, HumanStep) or (isinstance(step, ActionStep) and not step.is_message)
+
+
 @dataclass(frozen=True)
 class Stage:
     """A follow-up verification period, in minutes from the end of the run."""
@@ -306,18 +310,24 @@ class Definition:
     def required_roles(self) -> frozenset[str]:
         """The connection roles that an environment needs to run this playbook.
 
-        A step that is conditional on its own connection does not require it.
+        An optional message, or a step that is conditional on its own connection, does not require it.
         """
         verification_checks = [check for stage in self.verification for check in stage.checks]
         roles = set()
         for step in (*self.steps, *verification_checks):
-            if not isinstance(step, ActionStep | CheckStep):
+            if not isinstance(step, ActionStep | CheckStep) or self.is_optional_message(step):
                 continue
             role = step.role if isinstance(step, ActionStep) else step.check.role
             runs_only_if_connected = Condition(CONNECTED_PREFIX + role) in step.only_if
             if role and not runs_only_if_connected:
                 roles.add(role)
         return frozenset(roles)
+
+    def is_optional_message(self, step: Step) -> bool:
+        """Return whether a plan can do without this message: nothing depends on it, and other steps make changes."""
+        if not isinstance(step, ActionStep) or not step.is_message or step.on_failure != OnFailure.CONTINUE:
+            return False
+        return not (step.approvals or step.enables or step.disables) and any(map(makes_changes, self.steps))
 
     @property
     def resumes_gitops(self) -> bool:

@@ -12,9 +12,12 @@ from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import quote
 
+from django.utils.text import Truncator
+
 from apps.core.local_times import format_zoned_time
 from apps.playbooks.definition.placeholders import (
     PLACEHOLDER_LABELS,
+    PLACEHOLDER_TYPES,
     is_reserved,
     iter_names,
     iter_nested_names,
@@ -25,6 +28,7 @@ from rollback_portal.sdk.aliases import match_name
 from rollback_portal.sdk.contract import Parameter, ValueFormat
 
 TEXT_FORMATS = frozenset({ValueFormat.TEXT, ValueFormat.MESSAGE})
+MAX_RENDERED_NAME_LENGTH = 200
 _ORIGIN_RE = re.compile(r"https?://[^/?#]*")
 
 
@@ -86,8 +90,11 @@ def get_value_format(parameter: Parameter) -> ValueFormat:
 
 def describe_unset(name: str) -> str:
     """Return what a responder reads in place of a value that is empty or missing."""
-    label = PLACEHOLDER_LABELS.get(name) or name.rpartition(".")[2].replace("_", " ")
-    return f"({label} not set)"
+    return f"({_get_label(name)} not set)"
+
+
+def _get_label(name: str) -> str:
+    return PLACEHOLDER_LABELS.get(name) or name.rpartition(".")[2].replace("_", " ")
 
 
 def render_text(template: str, values: Mapping[str, object], mark: Callable[[str], str] = describe_unset) -> str:
@@ -96,9 +103,21 @@ def render_text(template: str, values: Mapping[str, object], mark: Callable[[str
     return str(substitute(template, {**values, **marks}, ValueFormat.TEXT))
 
 
-def render_free_text(text: str, values: Mapping[str, object]) -> str:
-    """Like `render_text`, for a checklist's title or item, in which unreserved names in braces are text."""
-    return render_text(to_template(text), values)
+def render_free_text(text: str, values: Mapping[str, object], mark: Callable[[str], str] = describe_unset) -> str:
+    """Like `render_text`, for text such as a checklist item, in which unknown names in braces are text."""
+    unknown = [name for name in iter_names(text) if name not in PLACEHOLDER_TYPES and not name.startswith("inputs.")]
+    return render_text(to_template(text), {**{name: f"{{{name}}}" for name in unknown}, **values}, mark)
+
+
+def render_name(name: str, values: Mapping[str, object]) -> str:
+    """Fill in the name of a step or a follow-up stage, which a run stores as one short line."""
+    filled = render_free_text(name, values)
+    return name if filled == name else Truncator(" ".join(filled.split())).chars(MAX_RENDERED_NAME_LENGTH)
+
+
+def label_placeholders(text: str) -> str:
+    """Return text that is read before there are any values, with a label such as `<target version>` for each."""
+    return render_free_text(text, {}, lambda name: f"<{_get_label(name)}>")
 
 
 def is_blank(value: object) -> bool:
@@ -155,7 +174,7 @@ class _Renderer:
         filled: dict[str, object] = {}
         for key, member in template.items():
             name = key
-            if self.value_format is ValueFormat.JSON and any(map(is_reserved, iter_names(str(key)))):
+            if self.value_format is ValueFormat.JSON and self._is_template_key(str(key)):
                 name = self._fill_string(to_template(key))
             if name != key and (not name.strip() or name in template or name in filled):
                 if not self.is_partial:
@@ -164,6 +183,10 @@ class _Renderer:
                 name = key
             filled[name] = self.fill(member)
         return filled
+
+    def _is_template_key(self, key: str) -> bool:
+        """A key with an unknown name, such as `{service.id}`, is sent as written. The linter reports it."""
+        return any(match["name"] in self.values or is_reserved(match["escaped"] or "") for match in scan(key))
 
     def _fill_string(self, template: str) -> str:
         text, end = "", 0
@@ -187,7 +210,8 @@ class _Renderer:
 
 def _encode_url_part(value: str, prefix: str, base_url: str | None) -> str:
     """Percent-encode the value that follows `prefix`, unless it is the whole path after a host or a base URL."""
-    is_in_origin = bool(_ORIGIN_RE.fullmatch(prefix))
-    if value.startswith("/") and (is_in_origin or prefix == base_url):
+    if value.startswith("/") and (_ORIGIN_RE.fullmatch(prefix) or prefix == base_url):
         return value
+    if value.startswith("/") and not re.search(r"[?#]|/$", prefix):  # it continues the path, as in `/v2{inputs.path}`
+        return quote(value)
     return quote(value, safe=":" if prefix.endswith("://") else "")  # a host can have a port

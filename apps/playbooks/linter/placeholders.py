@@ -26,42 +26,39 @@ from rollback_portal.sdk.contract import Parameter
 
 # The fields that a run fills in, or never shows, by their stored names.
 FILLED_PATH_RE = re.compile(
-    r"losses|records|messages\[\d+\]\.(?:text|subject|channel)"
-    r"|(?:checklists|verification)\[\d+\]\.(?:title|items\[\d+\]\.text)"
-    r"|(?:steps|verification\[\d+\]\.checks)\[\d+\]\.(?!name$)"
+    r"losses|records|preconditions|steps|messages\[\d+\]\.(?:text|subject|channel)"
+    r"|(?:checklists|verification)\[\d+\]\.(?:title|checks|items\[\d+\]\.(?:text|proven_by))"
 )
 
 
 def check_placeholders_filled(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report placeholders that are unknown, or that have no value when their field is filled."""
+    """Report placeholders that are unknown, or that have no value when their field is filled.
+
+    Only one that would refuse a run, or reach a provider, prevents publication.
+    """
     inputs = {declaration.name for declaration in definition.inputs}
-    for path, template, unavailable in _iter_templates(definition):
-        for name in dict.fromkeys(iter_nested_names(template)):
-            if message := get_name_error(name, inputs):
-                yield error("unfilled_placeholder", path, message)
-            elif name in unavailable:
-                yield error(
-                    "unfilled_placeholder", path, f"{{{name}}} has no value when this field is filled in.", "Remove it."
-                )
+    for level, templates in ((ERROR, _iter_step_templates(definition)), (WARNING, _iter_free_texts(definition))):
+        for path, template, unavailable in templates:
+            for name in dict.fromkeys(iter_nested_names(template)):
+                if message := get_name_error(name, inputs):
+                    yield Finding(level, "unfilled_placeholder", message, path=path, subject=(name,))
+                elif name in unavailable:
+                    message = f"{{{name}}} has no value when this field is filled in."
+                    yield Finding(level, "unfilled_placeholder", message, "Remove it.", path, subject=(name,))
 
 
 def check_placeholders_supported(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Report placeholders in fields and keys that are used as they are written."""
+    """Report placeholders in fields and keys that get no values."""
     inputs = {declaration.name for declaration in definition.inputs}
     for path, text in iter_strings(to_document(definition)):
         names = [name for name in iter_names(text) if not get_name_error(name, inputs)]
         if names and not FILLED_PATH_RE.match(path):
-            level = WARNING if path == "background" else ERROR  # it may explain the playbook's placeholders
-            message = f"{{{names[0]}}} is not replaced in this field."
-            yield Finding(level, "unfilled_placeholder", message, "Replace it with text.", path)
+            message = f"{{{names[0]}}} gets no value in this field."
+            yield warning("unfilled_placeholder", path, message, "Replace it with text.")
     for path, step in _iter_steps(definition):
         if names := _list_unfilled_keys(step, catalogue):
-            yield error(
-                "unfilled_placeholder",
-                path,
-                f"{{{names[0]}}} cannot name a parameter or an argument.",
-                "Replace it with the name.",
-            )
+            message = f"{{{names[0]}}} cannot name a parameter or an argument."
+            yield error("unfilled_placeholder", path, message, "Replace it with the name.")
 
 
 def check_public_placeholders(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -79,19 +76,32 @@ def _iter_steps(definition: Definition) -> Iterator[tuple[str, Step]]:
         yield from ((f"verification[{index}].checks[{number}]", step) for number, step in enumerate(stage.checks))
 
 
-def _iter_templates(definition: Definition) -> Iterator[tuple[str, object, frozenset[str]]]:
-    """Yield the path and template of each field that is filled, and the placeholders that have no value there."""
-    free_texts = [
+def _get_unset_names(definition: Definition) -> frozenset[str]:
+    return frozenset(() if definition.update_cadence_minutes else ["playbook.update_cadence_minutes"])
+
+
+def _iter_free_texts(definition: Definition) -> Iterator[tuple[str, object, frozenset[str]]]:
+    """Yield the path and template of each text that only people read, and the placeholders that have no value there."""
+    unset = _get_unset_names(definition)
+    texts = [
         *((f"checklists[{index}].title", checklist.title) for index, checklist in enumerate(definition.checklists)),
-        *((f"verification[{index}].title", stage.title) for index, stage in enumerate(definition.verification)),
         *((path, item.text) for path, item in iter_checklist_items(definition)),
         *((f"records[{index}]", text) for index, text in enumerate(definition.documentation_tasks)),
+        *((f"preconditions[{index}]", text) for index, text in enumerate(definition.preconditions)),
     ]
-    unset = frozenset(() if definition.update_cadence_minutes else ["playbook.update_cadence_minutes"])
-    for path, text in free_texts:
-        yield path, to_template(text), MEASURED_PLACEHOLDERS | unset
+    names = [
+        *((f"verification[{index}].title", stage.title) for index, stage in enumerate(definition.verification)),
+        *((f"{path}.name", step.name) for path, step in _iter_steps(definition)),
+    ]
+    yield from ((path, to_template(text), MEASURED_PLACEHOLDERS | unset) for path, text in texts)
+    yield from ((path, to_template(name), SEND_TIME_PLACEHOLDERS | unset) for path, name in names)
     for index, message in enumerate(definition.messages):
         yield f"messages[{index}].channel", message.channel, MEASURED_PLACEHOLDERS
+
+
+def _iter_step_templates(definition: Definition) -> Iterator[tuple[str, object, frozenset[str]]]:
+    """Like `_iter_free_texts`, for the fields that a plan needs."""
+    unset = _get_unset_names(definition)
     for index, loss in enumerate(definition.data_loss):
         yield f"losses[{index}]", loss.text, SEND_TIME_PLACEHOLDERS | unset
     for path, step in _iter_steps(definition):

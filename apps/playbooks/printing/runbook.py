@@ -14,6 +14,7 @@ from apps.playbooks.definition.placeholders import (
     PLACEHOLDER_LABELS,
     SEND_TIME_PLACEHOLDERS,
     iter_nested_names,
+    to_template,
 )
 from apps.playbooks.definition.playbook import (
     ActionStep,
@@ -28,7 +29,7 @@ from apps.playbooks.definition.playbook import (
     Stage,
     Step,
 )
-from apps.playbooks.definition.rendering import render_free_text, substitute_known
+from apps.playbooks.definition.rendering import label_placeholders, render_free_text, substitute_known
 from apps.playbooks.definition.vocabulary import Recommendation
 from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
 from apps.playbooks.matrix.wording import format_percent_range
@@ -129,7 +130,7 @@ class _MarkdownRenderer:
         yield from _render_section("When to use", [*definition.when_to_use, *triggers])
         yield from _render_section("When not to use", definition.when_not_to_use)
         yield from _render_decision_table(definition)
-        yield from _render_section("Prerequisites", definition.preconditions)
+        yield from _render_section("Prerequisites", map(label_placeholders, definition.preconditions))
         yield from _render_section("Required approvers", _render_approval_rules(definition, has_legacy_defaults))
 
         escalation_levels = []
@@ -209,7 +210,7 @@ class _MarkdownRenderer:
 
         marker = f"{position}. "
         indent = " " * len(marker)  # align nested content with the item's text
-        markdown = f"{marker}**{step.name}**\n"
+        markdown = f"{marker}**{self.fill_placeholders(to_template(step.name))}**\n"
         for line in lines:
             indented_line = line.replace("\n", f"\n{indent}  ")
             markdown += f"{indent}- {indented_line}\n"
@@ -266,7 +267,10 @@ class _MarkdownRenderer:
         title = render_free_text(stage.title, self.placeholder_labels)
         texts = [render_free_text(item.text, self.placeholder_labels) for item in stage.items]
         for check_step in stage.checks:
-            texts += [f"{check_step.name}. {text}" for text in self._render_check_per_environment(check_step.check)]
+            texts += [
+                f"{label_placeholders(check_step.name)}. {text}"
+                for text in self._render_check_per_environment(check_step.check)
+            ]
         for text in texts:
             yield f"{title} ({stage.from_minutes}-{stage.until_minutes} minutes): {text}"
 
@@ -389,5 +393,5 @@ def _format_checklist_item(item: ChecklistItem) -> str:
     elif item.due_business_days:
         details.append(f"within {item.due_business_days} business days")
     if item.verified_by:
-        details.append(f"skip if step “{item.verified_by}” succeeded in the portal")
+        details.append(f"skip if step “{label_placeholders(item.verified_by)}” succeeded in the portal")
     return f"{item.text} ({', '.join(details)})" if details else item.text

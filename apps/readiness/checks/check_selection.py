@@ -8,12 +8,20 @@ from dataclasses import dataclass
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
 from apps.health.definition import build_url
-from apps.playbooks.definition import ActionStep, CheckStep, HumanStep, Step, get_installed_catalogue
+from apps.playbooks.definition import (
+    ActionStep,
+    CheckStep,
+    HumanStep,
+    Step,
+    get_installed_catalogue,
+    label_placeholders,
+)
 from apps.providers.connections import DecryptionError, EncryptionKeysError, get_availability
 from apps.providers.models import Connection
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import build_fingerprint
 from apps.rollbacks.planning import FOLLOW_UP_POSITION, PlannedStep, StepSpec, list_changing_steps, plan_step
+from apps.rollbacks.planning.plan_types import get_playbook_name
 from rollback_portal.sdk.contract import Availability, Risk
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 
@@ -41,7 +49,7 @@ def select_checks(context: CheckContext) -> tuple[list[LiveCheck], int]:
     steps = [*context.steps, *follow_ups]
 
     planned_steps = context.plan.steps if context.plan else ()
-    manual_names = {spec["name"] for spec in planned_steps if spec.get("replaces_check")}
+    manual_names = {get_playbook_name(spec) for spec in planned_steps if spec.get("replaces_check")}
 
     checks = []
     for index, step in enumerate(steps):
@@ -55,10 +63,11 @@ def select_checks(context: CheckContext) -> tuple[list[LiveCheck], int]:
         # A manual step may change what the check tests without declaring it.
         follows_manual_step = any(isinstance(earlier, HumanStep) for earlier in earlier_steps)
         url = "" if step.check.use else build_url(context.environment, spec["check"])
+        name = label_placeholders(step.name)
         check = LiveCheck(
             spec,
             fingerprint=build_fingerprint(spec["check"], spec.get("connection"), url),
-            label=f"Follow-up check “{step.name}”" if is_follow_up else f"Step “{step.name}”",
+            label=f"Follow-up check “{name}”" if is_follow_up else f"Step “{name}”",
             stops_run=is_required(step) and not is_follow_up and not follows_manual_step,
             is_precondition=not any(earlier in changing_steps for earlier in earlier_steps),
         )

@@ -47,6 +47,7 @@ from apps.rollbacks.planning import (
     may_refuse_proposal,
     switches_release,
 )
+from apps.rollbacks.planning.plan_types import get_playbook_name
 from apps.rollbacks.states import EXCLUSIVE_STATES, PROGRESSING_STATES
 from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
@@ -304,7 +305,9 @@ def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckR
     message = f"Step {step['position']} ({step['name']}): {failed_read.message}"
     is_connection_failure = is_access_failure(failed_read.cause)
     is_conclusive = failed_read.cause.category not in INCONCLUSIVE_CATEGORIES
-    fingerprint = build_fingerprint(step["connection"], step["name"], context.revision and context.revision.pk)
+    fingerprint = build_fingerprint(
+        step["connection"], get_playbook_name(step), context.revision and context.revision.pk
+    )
     if not is_conclusive and (previous_result := context.find_previous_result(fingerprint)):
         return previous_result
     # Any other action is not sent until its state can be read.
@@ -320,7 +323,9 @@ def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckR
             return replace(earlier_result, state=state)
     result = connection_failure_result
     if not is_connection_failure:
-        result = replace(result, cause=f"step_unreadable:{connection.pk}", fix=_build_step_fix(context, step["name"]))
+        result = replace(
+            result, cause=f"step_unreadable:{connection.pk}", fix=_build_step_fix(context, get_playbook_name(step))
+        )
     return replace(result, fingerprint=fingerprint) if is_conclusive else result
 
 

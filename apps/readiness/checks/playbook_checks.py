@@ -21,6 +21,7 @@ from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, classify_failure
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import ReadPolicy, run_checks
+from apps.rollbacks.planning.plan_types import get_playbook_name
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.isolation.row_security import release_connection
@@ -154,6 +155,6 @@ def _build_problem(context: CheckContext, check: LiveCheck, record: CheckRecord)
     is_conclusive = record.is_confirmed if is_failure else record.outcome == CheckOutcome.DENIED
     state = classify_failure(is_conclusive=is_conclusive, stops_run=stops_run)
     instruction = INSTRUCTION_BY_OUTCOME.get(record.outcome, FAILURE_INSTRUCTION if is_conclusive else "Check again.")
-    fix = Fix(instruction, get_step_url(context.revision, check.spec["name"]), FixAction.EDIT_PLAYBOOK)
+    fix = Fix(instruction, get_step_url(context.revision, get_playbook_name(check.spec)), FixAction.EDIT_PLAYBOOK)
     cause = f"playbook_check:{context.environment.pk}:{check.fingerprint}"
     return CheckResult(CheckName.PLAYBOOK_CHECKS, state, message, cause, fix)

@@ -25,6 +25,7 @@ from apps.playbooks.definition import (
     RollbackScope,
     Symptom,
     can_run_in,
+    label_placeholders,
     only_starts_service,
 )
 from apps.playbooks.library import can_replace_deleted, get_available, with_definitions
@@ -266,7 +267,7 @@ def _build_rollback_offer(
         data_loss=loss_category,
         lost=loss_summary,
         who=describe_requirement(policy_decision.required_approvers, role_labels),  # who must approve
-        impact=recovery.impact if recovery else definition.summary,
+        impact=label_placeholders(recovery.impact if recovery else definition.summary),
         best_for=recovery.best_for if recovery else "",
         downtime_minutes=recovery.downtime_minutes if recovery else None,
         estimate_source=estimate.source,

@@ -256,7 +256,7 @@ def _add_result(simulation: DryRun, proposal_input: ProposalInput, result: PlanR
         approval_cards=list_approval_cards(preview),
         rows=sorted(rows, key=itemgetter("position")),
         issues=dry_run_issues.sort_issues(issues),
-        omitted_steps=serialize_omitted(result.omitted),
+        omitted_steps=serialize_omitted(result.omitted, result.values),
         step_results=list_step_results(proposal_input, result, predictions, issues),
         checklists=preview_checklists(proposal_input.definition, build_checklist_values(proposal_input), role_labels),
     )

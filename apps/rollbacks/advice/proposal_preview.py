@@ -34,7 +34,7 @@ from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.hooks import runs_hooks
-from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, get_playbook_name, parse_plan
 from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.proposal_input import ProposalInput
@@ -206,7 +206,7 @@ class ProposalPreview:
         """Return whether a typed input, such as a restore point, decides what a step destroys."""
         step_names = find_steps_with_custom_inputs(self.definition, self.inputs)
         steps = self.draft.steps if self.draft else ()
-        return any(is_irreversible(step) for step in steps if step["name"] in step_names)
+        return any(is_irreversible(step) for step in steps if get_playbook_name(step) in step_names)
 
 
 def add_plan(preview: ProposalPreview) -> ProposalPreview:

@@ -12,11 +12,12 @@ from apps.incidents.models import Incident
 from apps.playbooks.definition import (
     CONNECTED_PREFIX,
     FACT_DESCRIPTIONS,
-    ActionStep,
     Condition,
     Definition,
-    HumanStep,
     Step,
+    label_placeholders,
+    makes_changes,
+    render_name,
 )
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, StepSpec
@@ -119,7 +120,7 @@ def require_effective_plan(full_definition: Definition, steps: Iterable[Step], o
     playbook_makes_changes = any(makes_changes(step) for step in full_definition.steps)
     if plan_makes_changes or not playbook_makes_changes:
         return
-    reasons = "; ".join(f"“{omitted_step.name}” because {omitted_step.reason}" for omitted_step in omitted)
+    reasons = "; ".join(f"“{label_placeholders(step.name)}” because {step.reason}" for step in omitted)
     raise InvalidInputError(
         f"{full_definition.name} would make no changes in this environment. Skipped steps: {reasons}. Select "
         "another playbook.",
@@ -149,8 +150,14 @@ def validate_toggles(steps: Sequence[StepSpec]) -> None:
             )
 
 
-def serialize_omitted(omitted: Iterable[OmittedStep]) -> list[OmittedStepSpec]:
-    return [{"name": omitted_step.name, "because": omitted_step.reason} for omitted_step in omitted]
+def serialize_omitted(omitted: Iterable[OmittedStep], values: Mapping[str, object]) -> list[OmittedStepSpec]:
+    specs = []
+    for step in omitted:
+        spec: OmittedStepSpec = {"name": render_name(step.name, values), "because": step.reason}
+        if spec["name"] != step.name:
+            spec["name_template"] = step.name
+        specs.append(spec)
+    return specs
 
 
 def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, object]) -> set[int]:
@@ -173,10 +180,6 @@ def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, object]) ->
 
 def _list_failed_conditions(step: Step, facts: Mapping[str, object]) -> list[Condition]:
     return [condition for condition in step.only_if if not condition.evaluate(facts)]
-
-
-def makes_changes(step: Step) -> bool:
-    return isinstance(step, HumanStep) or (isinstance(step, ActionStep) and not step.is_message)
 
 
 def _describe_omission(step: Step, facts: Mapping[str, object]) -> OmittedStep:

@@ -13,7 +13,7 @@ from typing import TypeVar
 from django import db
 from django.utils import timezone
 
-from apps.playbooks.definition import OnFailure, Step
+from apps.playbooks.definition import OnFailure, Step, makes_changes
 from apps.providers.connections import (
     DecryptionError,
     EncryptionKeysError,
@@ -21,8 +21,8 @@ from apps.providers.connections import (
     load_config,
     serialize_findings,
 )
+from apps.providers.connections.findings import StoredFindings
 from apps.providers.models import Connection
-from apps.rollbacks.planning.applicable_steps import makes_changes
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import StepSpec
@@ -37,6 +37,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     ProviderError,
 )
+from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 
 logger = logging.getLogger(__name__)
 
@@ -147,14 +148,25 @@ def _use_connection_check(probes: Sequence[AvailabilityProbe]) -> None:
     """
     connection, provider, access = probes[0].connection, probes[0].provider, probes[0].access
     findings = connection.findings
-    statuses = {get_availability(provider, findings, probe.call.action).status for probe in probes}
+    statuses = {_read_check(probe, findings).status for probe in probes}
     is_old = connection.checked_at is not None and timezone.now() - connection.checked_at > MAX_CHECK_AGE
     if Availability.UNAVAILABLE in statuses and is_old and provider.may_check_unattended(access):
         new_findings = _call_in_thread(provider, partial(provider.check_connection, access))
         if new_findings is not None:
             findings = serialize_findings(new_findings, previous=findings)
     for probe in probes:
-        probe.result = get_availability(provider, findings, probe.call.action)
+        probe.result = _read_check(probe, findings)
+
+
+def _read_check(probe: AvailabilityProbe, findings: StoredFindings) -> AvailabilityResult:
+    """Return what a connection check shows about the call. Any conclusive error rules out an optional message."""
+    result = get_availability(probe.provider, findings, probe.call.action)
+    is_optional_message = probe.spec.get("rendered_when_sent") and probe.spec["on_failure"] == OnFailure.CONTINUE
+    if is_optional_message and result.status is Availability.UNKNOWN:
+        for finding in findings:
+            if finding["level"] == "error" and finding.get("category") not in INCONCLUSIVE_CATEGORIES:
+                return AvailabilityResult(Availability.UNAVAILABLE, finding["message"])
+    return result
 
 
 def is_optional(step: Step, spec: StepSpec) -> bool:

@@ -160,7 +160,7 @@ def _add_playbook_sections(
 ) -> None:
     """Add the omitted steps, the follow-up checks and the fallback playbook to the plan, each only if it has any."""
     if outline.omitted:
-        document["left_out"] = applicable_steps.serialize_omitted(outline.omitted)
+        document["left_out"] = applicable_steps.serialize_omitted(outline.omitted, values)
     if stage_specs := plan_stages(environment, outline.definition.verification, values):
         document["verification"] = stage_specs
     if outline.definition.fallback_playbook:

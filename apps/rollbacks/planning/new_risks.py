@@ -11,7 +11,7 @@ from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.applicable_steps import get_reverted_changes
 from apps.rollbacks.planning.effects import switches_release
-from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, get_playbook_name, load_plan
 from apps.rollbacks.planning.schema_compatibility import Compatibility, assess_target
 
 
@@ -40,7 +40,7 @@ def _has_new_loss(run: Rollback, plan: PlanDocument, target: Deployment | None) 
     if set(get_reverted_changes(run.previous, target).losses).issubset(plan["losses"]):
         return False
     definition = get_definition(run.revision)
-    omitted_names = {step["name"] for step in plan.get("left_out", [])}
+    omitted_names = {get_playbook_name(step) for step in plan.get("left_out", [])}
     steps = tuple(step for step in definition.steps if step.name not in omitted_names)
     return may_revert_code(replace(definition, kind=PlaybookKind(plan["kind"]), steps=steps))
 

@@ -74,6 +74,7 @@ class BaseStepFields(TypedDict):
 
     position: int  # starts at 1; 0 for a follow-up check
     name: str
+    name_template: NotRequired[str]  # the playbook's name for the step, if that has placeholders
     on_failure: str  # an `OnFailure` value
     if_it_fails: NotRequired[str]  # slug of the fallback playbook
     turns_on: NotRequired[str]  # name of a toggle, such as a maintenance page
@@ -174,7 +175,13 @@ class OmittedStepSpec(TypedDict):
     """A playbook step that is not part of the plan."""
 
     name: str
+    name_template: NotRequired[str]
     because: str  # reason
+
+
+def get_playbook_name(step: BaseStepFields | OmittedStepSpec) -> str:
+    """Return the step's name as the playbook writes it. Compare this with the playbook, and show `name`."""
+    return step.get("name_template", step["name"])
 
 
 class MigrationSpec(TypedDict):

@@ -16,12 +16,12 @@ from apps.incidents.impact import focus_on_environment
 from apps.playbooks.definition import (
     ActionStep,
     CheckStep,
-    OnFailure,
     Step,
     get_installed_catalogue,
     iter_nested_names,
     may_revert_code,
     only_starts_service,
+    render_name,
     restores_release,
     starts_service,
 )
@@ -308,17 +308,17 @@ def _plan_steps(result: PlanResult, proposal_input: ProposalInput, values: Mappi
     environment = proposal_input.environment
     result.selected_steps = proposal_input.definition.steps
     for position, step in enumerate(proposal_input.definition.steps, start=1):
-        unknown_names = proposal_input.unknown_names.intersection(iter_nested_names(asdict(step)))
+        unknown_names = proposal_input.unknown_names.intersection(iter_nested_names(asdict(step) | {"name": ""}))
         if unknown_names and not _lacks_connection(step, environment):
             placeholders = ", ".join("{" + name + "}" for name in sorted(unknown_names))
             reason = f"The step needs a value for {placeholders}."
-            result.unresolved.append(UnresolvedStep(position, step.name, reason, is_blocked=False))
+            result.unresolved.append(UnresolvedStep(position, render_name(step.name, values), reason, is_blocked=False))
         else:
-            _plan_step(result, environment, step, position, values)
+            _plan_step(result, proposal_input, step, position, values)
     for stage in proposal_input.definition.verification:
         for check in stage.checks:
             if _lacks_connection(check, environment):  # records the problem; `build_draft` plans the other checks
-                _plan_step(result, environment, check, FOLLOW_UP_POSITION, values)
+                _plan_step(result, proposal_input, check, FOLLOW_UP_POSITION, values)
     target = proposal_input.target if proposal_input.has_target else None
     sent = [switch.deployment for switch in proposal_input.untargeted_switches]
     add_identity_parameters(result.readings, (proposal_input.previous, target, *sent))
@@ -327,34 +327,27 @@ def _plan_steps(result: PlanResult, proposal_input: ProposalInput, values: Mappi
 
 
 def _plan_step(
-    result: PlanResult, environment: Environment, step: Step, position: int, values: Mapping[str, object]
+    result: PlanResult, proposal_input: ProposalInput, step: Step, position: int, values: Mapping[str, object]
 ) -> None:
+    environment = proposal_input.environment
     readings: list[PartReading] = []
     try:
         spec = plan_step(environment, step, position, values, readings, result.connections)
     except InvalidInputError as error:
         code = error.code if error.code == "credentials_unreadable" else "step_invalid"
+        reason = error.message.removeprefix(f"Step {position}: ").removesuffix(".")
         if _lacks_connection(step, environment):
-            code = "connection_missing"
-        elif _is_dispensable(step, result.selected_steps):
-            reason = error.message.removeprefix(f"Step {position}: ").removesuffix(".")
+            code, reason = "connection_missing", f"{environment} has no connection for it"
+        if proposal_input.definition.is_optional_message(step):
             result.unsendable[position] = f"it is optional and cannot be sent. {reason}"
             return
         result.add_problem(PlanProblem(error, code, position or None))
         if position != FOLLOW_UP_POSITION:
-            result.unresolved.append(UnresolvedStep(position, step.name, error.message))
+            result.unresolved.append(UnresolvedStep(position, render_name(step.name, values), error.message))
         return
     if position != FOLLOW_UP_POSITION:
         result.steps.append(spec)
         result.readings += readings
-
-
-def _is_dispensable(step: Step, steps: Sequence[Step]) -> bool:
-    """Return whether the step is an optional message on which nothing depends, in a plan that has other work to do."""
-    if not isinstance(step, ActionStep) or not step.is_message or step.on_failure != OnFailure.CONTINUE:
-        return False
-    has_other_work = any(not (isinstance(other, ActionStep) and other.is_message) for other in steps)
-    return has_other_work and not (step.approvals or step.enables or step.disables)
 
 
 def _lacks_connection(step: Step, environment: Environment) -> bool:

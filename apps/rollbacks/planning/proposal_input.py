@@ -15,6 +15,7 @@ from apps.approvals.rules import (
     Assessment,
 )
 from apps.deployments.models import Deployment, Environment, RunPurpose
+from apps.deployments.services import resolve_deployment_id
 from apps.incidents.impact import describe_affected
 from apps.incidents.models import Incident
 from apps.playbooks.definition import (
@@ -210,5 +211,5 @@ def load_proposal_input(run: Rollback) -> ProposalInput:
         rollback_id=run.pk,
         automatic=run.approval_request.is_automatic,
         untargeted_switches=(Switch("", None),) if is_untargeted else (),
-        selected_target=Deployment.objects.get(pk=selected_id) if selected_id else None,
+        selected_target=Deployment.objects.get(pk=resolve_deployment_id(selected_id)) if selected_id else None,
     )

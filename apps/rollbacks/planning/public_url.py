@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
-from apps.playbooks.definition import CheckStep, Definition, Step, iter_nested_names
+from apps.playbooks.definition import CheckStep, Definition, Step, iter_nested_names, label_placeholders
 from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 
 
@@ -27,8 +27,8 @@ def skip_url_checks(definition: Definition, environment: Environment) -> StepSel
         if cannot_be_skipped:
             obstacle = "it requires an approval" if check.approvals else "the playbook has no other step that can run"
             raise InvalidInputError(
-                f"“{check.name}” cannot run because {reason}, and cannot be skipped because {obstacle}. Enter "
-                "a public URL or select another playbook.",
+                f"“{label_placeholders(check.name)}” cannot run because {reason}, and cannot be skipped because "
+                f"{obstacle}. Enter a public URL or select another playbook.",
                 code="public_url_required",
                 field="playbook",
             )
@@ -43,7 +43,10 @@ def skip_url_checks(definition: Definition, environment: Environment) -> StepSel
 
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:
     """Warn about each skipped check, and if the live version cannot be confirmed over HTTP after traffic moves."""
-    warnings = [f"The check “{check.name}” will be skipped: {check.reason}." for check in dict.fromkeys(skipped)]
+    warnings = [
+        f"The check “{label_placeholders(check.name)}” will be skipped: {check.reason}."
+        for check in dict.fromkeys(skipped)
+    ]
     has_version_endpoint = bool(environment.version_endpoint)
     if moves_traffic and has_version_endpoint and not environment.public_url:
         warnings.append(f"The live version cannot be verified externally: {environment} has no public URL.")

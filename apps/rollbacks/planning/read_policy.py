@@ -17,7 +17,7 @@ from apps.deployments.models import Environment
 from apps.playbooks.definition import Definition, Input, InputKind, iter_nested_names
 from apps.providers.models import Connection
 from apps.providers.permissions import may_query
-from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.planning.plan_types import StepSpec, get_playbook_name
 from apps.rollbacks.planning.provider_state import PartReading
 from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.contract import ActionCall, Provider
@@ -50,7 +50,7 @@ class ReadPolicy:
 
         An allowed check is recorded in the audit log if it is unreviewed or runs database queries.
         """
-        is_reviewed = spec["name"] not in self.unreviewed_steps  # published, and without free-form inputs
+        is_reviewed = self._is_reviewed(spec)
         if is_reviewed and not provider.list_queries(call):
             return ""  # a reviewed check without database queries needs no permission and is not audited
 
@@ -65,7 +65,7 @@ class ReadPolicy:
 
     def authorise_url_check(self, spec: StepSpec) -> str:
         """Like `authorise_check`, for a URL check. Secret headers and a runner count as credentials."""
-        if spec["name"] not in self.unreviewed_steps or not uses_private_access(self.environment, spec["check"]):
+        if self._is_reviewed(spec) or not uses_private_access(self.environment, spec["check"]):
             return ""
         if reason := self._get_denial_reason(self.environment):
             return reason
@@ -75,8 +75,7 @@ class ReadPolicy:
     def authorise_readings(self, readings: Sequence[PartReading]) -> None:
         """Set `skip_reason` on each pending read of a provider's state that the requester may not make."""
         for reading in readings:
-            is_reviewed = reading.spec["name"] not in self.unreviewed_steps  # published, and without free-form inputs
-            if is_reviewed:
+            if self._is_reviewed(reading.spec):
                 continue
             # A custom read runs a query or request that the playbook's author wrote.
             if not reading.skip_reason and reading.provider.has_custom_read(reading.call):
@@ -87,11 +86,15 @@ class ReadPolicy:
 
     def may_check_availability(self, spec: StepSpec, provider: Provider, call: ActionCall) -> bool:
         """Return True if the provider may be asked about this call. Otherwise only the connection check decides."""
-        if spec["name"] not in self.unreviewed_steps:
+        if self._is_reviewed(spec):
             return True
         if provider.list_queries(call) or (spec["kind"] == StepKind.ACTION and provider.has_custom_read(call)):
             return False
         return not self.is_dry_run or bool(may_query(self.requester, self._get_connection(spec)))
+
+    def _is_reviewed(self, spec: StepSpec) -> bool:
+        """Return whether the step is published, and has no free-form inputs."""
+        return get_playbook_name(spec) not in self.unreviewed_steps
 
     def _authorise_custom_read(self, reading: PartReading) -> str:
         """Return why a query or request written by the playbook's author may not run, or log it and return ""."""
@@ -128,7 +131,7 @@ def find_steps_with_custom_inputs(definition: Definition, inputs: Mapping[str, o
     placeholders = {f"inputs.{spec.name}" for spec in definition.inputs if _is_custom(spec, inputs.get(spec.name))}
     step_names = set()
     for step in definition.steps:
-        used_placeholders = iter_nested_names(asdict(step))
+        used_placeholders = iter_nested_names(asdict(step) | {"name": ""})  # the name is not sent
         if any(name in placeholders for name in used_placeholders):
             step_names.add(step.name)
     return frozenset(step_names)

@@ -27,6 +27,7 @@ from apps.playbooks.definition import (
     Step,
     adds_changes,
     get_references,
+    label_placeholders,
     list_missing_gates,
     resolve_step,
     skips_safeguards,
@@ -60,7 +61,7 @@ class RetainedGate(NamedTuple):
     cause: str
 
     def as_finding(self) -> Finding:
-        text = f"“{self.name}” needs approval because of {self.cause}."
+        text = f"“{label_placeholders(self.name)}” needs approval because of {self.cause}."
         return Finding(level="warning", text=text, code=RETAINED_GATE_CODE)
 
 

@@ -32,7 +32,7 @@ from apps.playbooks.definition import (
     format_value,
     get_installed_catalogue,
     iter_nested_names,
-    render_free_text,
+    render_name,
     render_parameters,
     render_text,
     resolve_step,
@@ -113,9 +113,9 @@ def plan_step(
     `values` fill the step's placeholders. An action also appends to `readings` the provider reads that the caller must
     perform to learn its current state. `connections` caches the steps' connections by role.
     """
-    label = f"Follow-up check “{step.name}”" if position == FOLLOW_UP_POSITION else f"Step {position}"
+    base = _build_base_fields(step, position, values)
+    label = f"Follow-up check “{base['name']}”" if position == FOLLOW_UP_POSITION else f"Step {position}"
     context = StepContext(environment, label, values, {} if connections is None else connections)
-    base = _build_base_fields(step, position)
     if step.data_loss:
         base["losses"] = [context.render_text(loss.text) for loss in step.data_loss]
     _set_reversed_migrations(base, context.render(list(step.reverses_migrations)))
@@ -137,7 +137,7 @@ def sketch_step(
     step: Step, position: int, values: Mapping[str, object], connections: Mapping[str, Connection]
 ) -> StepSpec:
     """Return the part of a step's plan entry that decides approvals. Validates nothing and loads no credentials."""
-    base = _build_base_fields(step, position)
+    base = _build_base_fields(step, position, values)
     base["losses"] = [render_loss(loss.text, values) for loss in step.data_loss]
     _set_reversed_migrations(base, substitute_known(list(step.reverses_migrations), values))
     timings: TimingFields = {"usual_seconds": 0, "gives_up_seconds": 0}
@@ -183,8 +183,11 @@ def _set_reversed_migrations(base: BaseStepFields, values: Sequence[object]) -> 
         base["reverses_migrations"] = names
 
 
-def _build_base_fields(step: Step, position: int) -> BaseStepFields:
-    base: BaseStepFields = {"position": position, "name": step.name, "on_failure": str(step.on_failure)}
+def _build_base_fields(step: Step, position: int, values: Mapping[str, object]) -> BaseStepFields:
+    name = render_name(step.name, values)
+    base: BaseStepFields = {"position": position, "name": name, "on_failure": str(step.on_failure)}
+    if name != step.name:
+        base["name_template"] = step.name
     if step.fallback_playbook:
         base["if_it_fails"] = step.fallback_playbook
     if step.enables:
@@ -472,7 +475,7 @@ def plan_stages(environment: Environment, stages: Sequence[Stage], values: Mappi
     """
     return [
         {
-            "title": render_free_text(stage.title, values),
+            "title": render_name(stage.title, values),
             "from_minutes": stage.from_minutes,
             "until_minutes": stage.until_minutes,
             "checks": [_plan_follow_up_check(environment, check, values) for check in stage.checks],

@@ -28,7 +28,7 @@ from apps.rollbacks.events import OUTCOME_EVENTS
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.database_steps import find_restore_step
 from apps.rollbacks.planning.effects import list_switches
-from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, get_playbook_name, load_plan
 from apps.rollbacks.planning.restore_steps import build_restore_step
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
 from apps.rollbacks.states import POSSIBLY_APPLIED_STATES
@@ -144,7 +144,7 @@ def build_undo_definition(run: Rollback) -> Definition:
     """
     definition = get_definition(run.revision)
     plan = load_plan(run)
-    omitted_names = {step["name"] for step in plan.get("left_out", [])}
+    omitted_names = {get_playbook_name(step) for step in plan.get("left_out", [])}
     steps: list[Step] = []
     gates: list[Step] = []
     safety_copy = find_safety_copy(run)

@@ -27,7 +27,7 @@ from apps.releases.tracking import poll_host_now
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.flags import list_restorable_flags
 from apps.rollbacks.planning.flag_states import TURN_ON_ACTION, FlagChange, is_flag_toggle
-from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, get_playbook_name, load_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.schema_changes import format_names
 
@@ -90,7 +90,7 @@ def _build_definition(playbook: Definition, plan: PlanDocument, flags: Sequence[
 
 def _list_gates(playbook: Definition, plan: PlanDocument) -> list[GateStep]:
     """Return the approvals that guard the playbook's flag steps, except those that the run's inputs ruled out."""
-    omitted_names = {step["name"] for step in plan.get("left_out", [])}
+    omitted_names = {get_playbook_name(step) for step in plan.get("left_out", [])}
     gates: list[GateStep] = []
     guarding_count = None
     for step in playbook.steps:

@@ -6,7 +6,7 @@ from typing import Any
 
 from django import forms
 
-from apps.playbooks.definition import Input, InputKind
+from apps.playbooks.definition import Input, InputKind, label_placeholders
 from apps.rollbacks.advice.reproposal import format_input
 
 INPUT_HELP_TEXTS = {InputKind.LIST: "Separate values with commas.", InputKind.TIME: "Example: 2026-01-31 14:05."}
@@ -14,7 +14,7 @@ INPUT_HELP_TEXTS = {InputKind.LIST: "Separate values with commas.", InputKind.TI
 
 def build_input_field(spec: Input) -> forms.Field:
     """Return the field for an input. It does not validate the value's type."""
-    label = spec.title.removesuffix(" (optional)")  # the field template adds this itself
+    label = label_placeholders(spec.title).removesuffix(" (optional)")  # the field template adds this itself
     options: dict[str, Any] = {"label": label, "required": spec.required}
     if spec.choices:
         return forms.ChoiceField(choices=[("", ""), *((choice, choice) for choice in spec.choices)], **options)

@@ -87,7 +87,7 @@ def iter_blocks(message: Message) -> Iterator[Block]:
         # Facts are "Name: value" lines. Escaping can make one five times longer ("&" becomes "&amp;"), so a sixth of
         # the limit always fits, with room for markup.
         max_raw_length = MAX_FACT_LENGTH // 6
-        fact_texts = [format_fact(fact[:max_raw_length]) for fact in message.facts[:MAX_FACTS]]
+        fact_texts = [format_fact(shorten_text(fact, max_raw_length)) for fact in message.facts[:MAX_FACTS]]
         yield SectionBlock(fields=[build_markdown(fact_text, MAX_FACT_LENGTH) for fact_text in fact_texts])
     if message.buttons:
         yield ActionsBlock(elements=[_build_button(button) for button in message.buttons])

@@ -4,19 +4,28 @@ import json
 import re
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from unittest.mock import Mock
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 from django.urls import reverse
 
 from apps.checklists.models import Item
+from apps.checklists.states import OPEN
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
+from apps.playbooks.file_format import parse
+from apps.providers.connections.checking import save_findings
 from apps.rollbacks.advice.dry_run import simulate_playbook
 from apps.rollbacks.api.schemas.dry_runs import DryRunResponse
 from apps.rollbacks.planning.approved_plan import PlannedStep
+from apps.rollbacks.planning.available_playbooks import list_available
 from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.planning.read_policy import ReadPolicy
 from apps.status_pages.updates.message_templates import render_template
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
+from rollback_portal.sdk.contract import ActionCall, Finding
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
@@ -107,6 +116,65 @@ def test_invalid_message_blocks_the_rollback_only_if_it_is_required(scenario):
     plan = load_plan(scenario.propose(ONLY_HOSTING + step))
     assert [step["name"] for step in plan["left_out"]] == ["Tell"]
     assert "Tell" not in [step["name"] for step in plan["steps"]]
+
+
+@pytest.mark.parametrize("fault", ["missing", "failing"])
+def test_optional_message_without_a_working_connection_is_omitted(scenario, fault):
+    binding = scenario.environment.connections.get(role="chat")
+    if fault == "missing":
+        binding.delete()
+    else:
+        save_findings(binding.connection, [Finding("error", "The channel is archived.", "channel")], by=SYSTEM)
+    text = ONLY_HOSTING + "  - {name: 'Announce {target.version}', use: chat.post, with: {text: Done}}\n"
+    run = scenario.propose(text)
+    assert run.revision.playbook in [option.playbook for option in list_available(run.environment, "rollback")]
+    [omitted] = load_plan(run)["left_out"]
+    assert omitted["name"] == "Announce v2.30.4"
+    assert ("has no connection" if fault == "missing" else "The channel is archived") in omitted["because"]
+    assert scenario.run(scenario.approve(run)).state == "succeeded"
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "{name: A, manual: B}, {name: Tell, use: chat.post, with: {text: C}, on_failure: halt}",
+        "{name: Tell, use: chat.post, with: {text: C}}",
+    ],
+)
+def test_message_that_a_playbook_needs_requires_its_connection(steps):
+    assert parse(f"{{version: 1, slug: a, name: A, steps: [{steps}]}}").required_roles == {"chat"}
+
+
+def test_names_and_prerequisites_are_filled(scenario):
+    name = "Restore {target.version} for {inputs.team}"
+    text = (
+        ONLY_HOSTING.replace("Put the previous version back", f"'{name}'")
+        + f"""
+summary: Restores {{target.version}}
+inputs: {{team: {{title: "Team on {{service.name}}"}}}}
+preconditions: ["{{target.version}} is built"]
+checklists: [{{title: Check, when: before, items: [{{text: Live, verified_by: "{name}"}}]}}]
+"""
+    )
+    scenario.publish(text)
+    browser = sign_in(scenario.rae)
+    form = browser.get("/rollbacks/new/", {"incident": scenario.incident.pk, "playbook": "only-hosting"}).text
+    run = scenario.propose(text, team="{service.name} " + "障" * 300)
+    page = browser.get(run.get_absolute_url()).text
+    assert "v2.30.4 is built" in page
+    assert not re.findall(r"\{(?:target.version|inputs.team)\}", form + page)
+    assert "{service.name}" not in form
+    run = scenario.run(scenario.approve(run))
+    consume_events()
+    assert run.steps.get().name.startswith("Restore v2.30.4 for {service.name} 障")
+    assert Item.objects.get(text="Live").state != OPEN
+
+
+def test_filled_name_does_not_make_a_step_reviewed(scenario):
+    policy = ReadPolicy(scenario.environment, scenario.rae, frozenset(["Read {inputs.a}"]), False, False)
+    spec = {"name": "Read x", "name_template": "Read {inputs.a}", "kind": "check"}
+    provider = Mock(list_queries=lambda call: ["SELECT 1"])
+    assert not policy.may_check_availability(spec, provider, ActionCall("query", {}))
 
 
 def test_checklist_is_previewed_in_the_editor_and_the_dry_run(scenario):
