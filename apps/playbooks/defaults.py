@@ -54,12 +54,28 @@ def sort_for_environment(options: Iterable[PlaybookOption], environment: Environ
     """Put the environment's default first. `options` are in order of preference, which decides any tie."""
     service_slugs = environment.service.known_slugs
     options = sorted(options, key=lambda option: not option.definition.applies_to.includes_service(service_slugs))
+    if options and yields_default(options[0], options, environment):
+        options.sort(key=lambda option: not _is_connected_replacement(option, environment))
     # If the default was deleted in Git, prefer any other playbook for this service that rolls back without data loss.
     if options and options[0].playbook.file_deleted_at:
         options.sort(key=lambda option: not is_replacement(option, environment))
     if len(options) > 1 and environment.live and (registered_slug := environment.live.playbook):
         options.sort(key=lambda option: option.playbook.slug != registered_slug)
     return options
+
+
+def yields_default(option: PlaybookOption, options: Iterable[PlaybookOption], environment: Environment) -> bool:
+    """Return whether a generic playbook could not send its messages here, while another rollback lacks nothing."""
+    definition = option.definition
+    if definition.applies_to.organisations or definition.applies_to.services:
+        return False
+    if definition.expected_roles - definition.required_roles <= environment.connected_roles:
+        return False
+    return any(_is_connected_replacement(other, environment) for other in options)
+
+
+def _is_connected_replacement(option: PlaybookOption, environment: Environment) -> bool:
+    return option.definition.expected_roles <= environment.connected_roles and is_replacement(option, environment)
 
 
 def is_replacement(option: PlaybookOption, environment: Environment) -> bool:

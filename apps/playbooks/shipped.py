@@ -34,11 +34,11 @@ class BuiltInPlaybook:
     def applies_to(
         self, organisation_slug: str, service_slugs: frozenset[str], connected_roles: frozenset[str]
     ) -> bool:
-        """Return True if it can run in an environment with this organisation, service and connection roles."""
+        """Return True if it is written for an environment with this organisation, service and connection roles."""
         restrictions = self.definition.applies_to
         organisation_matches = not restrictions.organisations or organisation_slug in restrictions.organisations
         service_matches = restrictions.includes_service(service_slugs)
-        return organisation_matches and service_matches and self.definition.required_roles <= connected_roles
+        return organisation_matches and service_matches and self.definition.expected_roles <= connected_roles
 
 
 @cache

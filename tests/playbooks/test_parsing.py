@@ -78,7 +78,7 @@ def test_every_field_is_parsed():
     assert [str(condition) for condition in playbook.steps[3].only_if][1] == "not release.reversible_migrations"
     assert (playbook.steps[3].enables, playbook.steps[4].disables) == ("maintenance", "maintenance")
     assert playbook.verification[0].checks[0].check.path == "/api/health"
-    assert playbook.required_roles == {"cache", "metrics"}
+    assert playbook.required_roles == {"cache", "chat", "metrics"}
 
 
 def test_missing_approvals_use_default():

@@ -81,7 +81,7 @@ def test_input_cannot_name_a_parameter_and_other_keys_stay_text():
 def test_unknown_names_in_a_published_revision_stay_text():
     keys = {"{service.id}": 1, "{{service.name}}": 2}
     assert substitute(keys, {"service.name": "Shop"}, ValueFormat.JSON) == {"{service.id}": 1, "{service.name}": 2}
-    assert render_free_text("{service.id} {target.version}", {}) == "{service.id} (target version not set)"
+    assert render_free_text("{service.id} {target.version}", {}) == "{service.id} (rollback target version not set)"
 
 
 def test_people_get_local_times_and_undeclared_parameters_get_utc():

@@ -6,7 +6,7 @@ later versions add fields.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from functools import cached_property
 from typing import Any, TypeVar
@@ -308,14 +308,20 @@ class Definition:
 
     @cached_property
     def required_roles(self) -> frozenset[str]:
-        """The connection roles that an environment needs to run this playbook.
+        """The connection roles that an environment needs to run this playbook. Optional messages need none."""
+        return self._collect_roles(step for step in self.steps if not self.is_optional_message(step))
 
-        An optional message, or a step that is conditional on its own connection, does not require it.
-        """
+    @cached_property
+    def expected_roles(self) -> frozenset[str]:
+        """The connection roles that the playbook is written for, including those of its optional messages."""
+        return self._collect_roles(self.steps)
+
+    def _collect_roles(self, steps: Iterable[Step]) -> frozenset[str]:
+        """A step that is conditional on its own connection does not count. Follow-up checks do."""
         verification_checks = [check for stage in self.verification for check in stage.checks]
         roles = set()
-        for step in (*self.steps, *verification_checks):
-            if not isinstance(step, ActionStep | CheckStep) or self.is_optional_message(step):
+        for step in (*steps, *verification_checks):
+            if not isinstance(step, ActionStep | CheckStep):
                 continue
             role = step.role if isinstance(step, ActionStep) else step.check.role
             runs_only_if_connected = Condition(CONNECTED_PREFIX + role) in step.only_if

@@ -116,7 +116,7 @@ def render_name(name: str, values: Mapping[str, object]) -> str:
 
 
 def label_placeholders(text: str) -> str:
-    """Return text that is read before there are any values, with a label such as `<target version>` for each."""
+    """Return text that is read before there are any values, with a label such as `<service name>` for each."""
     return render_free_text(text, {}, lambda name: f"<{_get_label(name)}>")
 
 

@@ -26,7 +26,7 @@ from rollback_portal.sdk.contract import Parameter
 
 # The fields that a run fills in, or never shows, by their stored names.
 FILLED_PATH_RE = re.compile(
-    r"losses|records|preconditions|steps|messages\[\d+\]\.(?:text|subject|channel)"
+    r"losses|records|safeguards|steps|messages\[\d+\]\.(?:text|subject|channel)"
     r"|(?:checklists|verification)\[\d+\]\.(?:title|checks|items\[\d+\]\.(?:text|proven_by))"
 )
 
@@ -87,7 +87,7 @@ def _iter_free_texts(definition: Definition) -> Iterator[tuple[str, object, froz
         *((f"checklists[{index}].title", checklist.title) for index, checklist in enumerate(definition.checklists)),
         *((path, item.text) for path, item in iter_checklist_items(definition)),
         *((f"records[{index}]", text) for index, text in enumerate(definition.documentation_tasks)),
-        *((f"preconditions[{index}]", text) for index, text in enumerate(definition.preconditions)),
+        *((f"safeguards[{index}]", text) for index, text in enumerate(definition.preconditions)),
     ]
     names = [
         *((f"verification[{index}].title", stage.title) for index, stage in enumerate(definition.verification)),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import ROLES, Environment
 from apps.incidents.models import Incident
-from apps.playbooks.defaults import PlaybookOption, is_offered, is_replacement, sort_for_environment
+from apps.playbooks.defaults import PlaybookOption, is_offered, is_replacement, sort_for_environment, yields_default
 from apps.playbooks.definition import (
     DataLoss,
     Definition,
@@ -86,6 +86,7 @@ def select_only_applicable(incident: Incident) -> Playbook:
     applicable = [option for option in available if option.definition.applies_to.includes_service(service_slugs)]
     if any(is_replacement(option, incident.environment) for option in applicable):  # ignore those deleted in Git
         applicable = [option for option in applicable if not option.playbook.file_deleted_at]
+    applicable = [option for option in applicable if not yields_default(option, applicable, incident.environment)]
     applicable = [option for option in applicable if not option.definition.keeps_release] or applicable
 
     if not applicable:

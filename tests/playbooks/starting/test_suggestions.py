@@ -79,7 +79,7 @@ def test_only_the_organisations_editors_see_suggestions(owner, production, mallo
         ("", []),
         ("applies_to: {services: [other]}", ["flags"]),
         ("drill_only: true", ["flags"]),
-        ("  - {name: Tell, use: chat.post, with: {text: Done}}", ["flags"]),
+        ("  - {name: Tell, use: chat.post, with: {text: Done}, on_failure: halt}", ["flags"]),
         ("  - {name: Back, use: hosting.rollback, with: {deployment: '{target.reference}'}}", ["flags"]),
     ],
 )

@@ -13,7 +13,8 @@ from django.urls import reverse
 from apps.checklists.models import Item
 from apps.checklists.states import OPEN
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
+from apps.playbooks.defaults import PlaybookOption, sort_for_environment
 from apps.playbooks.file_format import parse
 from apps.providers.connections.checking import save_findings
 from apps.rollbacks.advice.dry_run import simulate_playbook
@@ -143,6 +144,17 @@ def test_optional_message_without_a_working_connection_is_omitted(scenario, faul
 )
 def test_message_that_a_playbook_needs_requires_its_connection(steps):
     assert parse(f"{{version: 1, slug: a, name: A, steps: [{steps}]}}").required_roles == {"chat"}
+
+
+@pytest.mark.parametrize(("applies_to", "default"), [("{}", "only-hosting"), ("{services: [SERVICE]}", "announced")])
+def test_generic_playbook_is_not_the_default_without_its_chat(scenario, applies_to, default):
+    step = "  - {name: Tell, use: chat.post, with: {text: Done}}\n"
+    applies_to = applies_to.replace("SERVICE", scenario.environment.service.slug)
+    texts = [ONLY_HOSTING.replace("only-hosting", "announced") + f"{step}applies_to: {applies_to}", ONLY_HOSTING]
+    options = [PlaybookOption(scenario.publish(text).playbook, parse(text)) for text in texts]
+    scenario.environment.connections.filter(role="chat").delete()
+    environment = Environment.objects.get(pk=scenario.environment.pk)
+    assert sort_for_environment(options, environment)[0].playbook.slug == default
 
 
 def test_names_and_prerequisites_are_filled(scenario):
