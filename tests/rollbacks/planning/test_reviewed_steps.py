@@ -36,8 +36,7 @@ IS_SEVERE = "incident.severity in [P0, P1]"
 
 
 def purge(prefix="share", **fields):
-    name = f"Purge {prefix.strip('{}')}"  # a step's name cannot have a placeholder
-    return {"name": name, "use": "cache.delete_prefix", "with": {"prefix": f"{prefix}:"}, **fields}
+    return {"name": f"Purge {prefix}", "use": "cache.delete_prefix", "with": {"prefix": f"{prefix}:"}, **fields}
 
 
 def gate(**fields):
