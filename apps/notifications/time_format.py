@@ -7,10 +7,9 @@ from datetime import datetime
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, get_organisation_time_zone
-from apps.core.time_zones import format_zone_name
+from apps.core.local_times import format_zoned_time
 
 
 def format_local_time(organisation: Organisation, timestamp: datetime) -> str:
     """Format a timestamp as, for example, `19 Aug 2026, 09:00 AEST`."""
-    local_time = timezone.localtime(timestamp, get_organisation_time_zone(organisation))
-    return f"{local_time.day} {local_time:%b %Y, %H:%M} {format_zone_name(local_time)}"
+    return format_zoned_time(timezone.localtime(timestamp, get_organisation_time_zone(organisation)))

@@ -45,7 +45,7 @@ def test_example_playbook_is_parsed():
     assert playbook.steps[0].parameters == {"flags": "{release.flags}"}
     assert playbook.steps[3].check.path == "/api/health"
     assert playbook.steps[4].on_failure is OnFailure.CONTINUE
-    assert playbook.required_roles == {"flags", "hosting", "cache", "chat"}
+    assert playbook.required_roles == {"flags", "hosting", "cache"}
     assert [step.line for step in playbook.steps] == [6, 7, 8, 9, 10]
 
 

@@ -5,15 +5,19 @@ from __future__ import annotations
 import re
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 
+from apps.communications.incidents.routes import build_route_message
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Playbook
 from apps.status_pages.models import Update
+from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.message_templates import list_templates, render_template
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk.shortening import LONG_LOSS_NOTICE, shorten_text
 from tests.incidents.factories import create_live_deployment
 from tests.providers.factories import ConnectionFactory
 
@@ -61,6 +65,7 @@ def test_templates_of_a_retired_playbook_are_not_offered(incident, published):
 
 def test_template_fills_incident_and_organisation_placeholders(incident, environment):
     content = CONTENT.replace("({rollback.url})", "{organisation.name}: {incident.summary} {release.flags}")
+    content = content.replace("audience: public", "audience: stakeholder")
     lifecycle.publish(
         lifecycle.create_draft(environment.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1"
     )
@@ -118,3 +123,73 @@ def test_different_templates_with_the_same_name_are_both_offered(incident, publi
     lifecycle.publish(lifecycle.create_draft(incident.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1")
     assert [template.name for template in list_templates(incident)] == ["Started", "Public", "Public (other)"]
     assert "restoring data" in render_template(incident, "Public (other)").text
+
+
+def test_typed_placeholders_are_filled_and_other_braces_stay(api_client_for, ian, incident):
+    literal = '{"a": 1} /users/{id} {{name}} {user.name}'
+    client, name = api_client_for(ian), incident.service.name
+    body = {
+        "audience": "public",
+        "text": "{incident.affected} fails: " + literal,
+        "instructions": "Avoid {service.name}",
+    }
+    update = client.post(f"/incidents/{incident.pk}/updates", body).json()
+    assert (update["text"], update["instructions"]) == (f"{name} fails: {literal}", f"Avoid {name}")
+    assert (
+        client.put(f"/updates/{update['id']}", {"text": "{service.name} is slow"}).json()["text"] == f"{name} is slow"
+    )
+
+
+@pytest.mark.parametrize(
+    ("audience", "name", "status"),
+    [
+        ("internal", "incident.summary", 201),
+        ("stakeholder", "incident.summary", 422),
+        ("public", "incident.summary", 422),
+        ("internal", "incident.afected", 422),
+        ("internal", "rollback.url", 422),
+    ],
+)
+def test_typed_placeholder_needs_a_value_that_the_audience_may_see(
+    api_client_for, ian, incident, audience, name, status
+):
+    incident.summary = "The password leaked."
+    incident.save()
+    response = api_client_for(ian).post(
+        f"/incidents/{incident.pk}/updates", {"audience": audience, "text": f"{{{name}}}"}
+    )
+    assert (response.status_code, response.json().get("missing", [name])) == (status, [name])
+
+
+def test_template_withholds_internal_values_from_the_public(api_client_for, ian, incident, environment):
+    content = CONTENT + '  - {name: Cause, text: "{incident.title}: {incident.summary}"}'
+    lifecycle.publish(
+        lifecycle.create_draft(environment.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1"
+    )
+    incident.title, incident.summary = "{service.name} is shown", "The password leaked."
+    incident.save()
+    client, path = api_client_for(ian), f"/incidents/{incident.pk}/updates"
+    assert client.post(path, {"audience": "public", "template": "Cause"}).json()["missing"] == ["incident.summary"]
+    update = client.post(path, {"audience": "internal", "template": "Cause"}).json()
+    assert update["text"] == "{service.name} is shown: The password leaked."
+
+
+@pytest.mark.parametrize("field", ["text", "subject", "instructions", "data_loss_notice"])
+def test_composer_names_an_unfilled_placeholder_and_keeps_the_input(browser_for, ian, incident, field):
+    browser, url = browser_for(ian), reverse("status_pages:compose", args=[incident.pk])
+    fields = {"audience": ["internal", "public"], "text": "Slow", field: "See {incident.url} {incident.afected}"}
+    error = "Replace {incident.afected} with text"
+    assert error in browser.post(url, {**fields, "show": "preview"}).text
+    response = browser.post(url, fields)
+    assert (response.status_code, list(response.context["form"].errors)) == (422, [field])
+    assert error in response.text
+    assert fields[field] in response.text
+    assert not incident.updates.exists()
+
+
+@pytest.mark.parametrize(("count", "has_link"), [(1, False), (100, True)])
+def test_long_loss_notice_gives_stakeholder_rules_a_link(ian, incident, count, has_link):
+    notice = "Orders are lost. " * count
+    update = post_update(incident, by=ian, audience="stakeholder", text="Restored", data_loss_notice=notice)
+    text = shorten_text(build_route_message(update, "stakeholder").body, 1000)
+    assert (text.endswith(incident.status_url), LONG_LOSS_NOTICE in text) == (has_link, has_link)

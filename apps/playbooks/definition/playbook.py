@@ -6,7 +6,7 @@ later versions add fields.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from functools import cached_property
 from typing import Any, TypeVar
@@ -218,6 +218,10 @@ class GateStep(Step):
     """An approval gate: sends nothing, and waits until the people in `approvals` have approved."""
 
 
+def makes_changes(step: Step) -> bool:
+    return isinstance(step, HumanStep) or (isinstance(step, ActionStep) and not step.is_message)
+
+
 @dataclass(frozen=True)
 class Stage:
     """A follow-up verification period, in minutes from the end of the run."""
@@ -304,13 +308,19 @@ class Definition:
 
     @cached_property
     def required_roles(self) -> frozenset[str]:
-        """The connection roles that an environment needs to run this playbook.
+        """The connection roles that an environment needs to run this playbook. Optional messages need none."""
+        return self._collect_roles(step for step in self.steps if not self.is_optional_message(step))
 
-        A step that is conditional on its own connection does not require it.
-        """
+    @cached_property
+    def expected_roles(self) -> frozenset[str]:
+        """The connection roles that the playbook is written for, including those of its optional messages."""
+        return self._collect_roles(self.steps)
+
+    def _collect_roles(self, steps: Iterable[Step]) -> frozenset[str]:
+        """A step that is conditional on its own connection does not count. Follow-up checks do."""
         verification_checks = [check for stage in self.verification for check in stage.checks]
         roles = set()
-        for step in (*self.steps, *verification_checks):
+        for step in (*steps, *verification_checks):
             if not isinstance(step, ActionStep | CheckStep):
                 continue
             role = step.role if isinstance(step, ActionStep) else step.check.role
@@ -318,6 +328,12 @@ class Definition:
             if role and not runs_only_if_connected:
                 roles.add(role)
         return frozenset(roles)
+
+    def is_optional_message(self, step: Step) -> bool:
+        """Return whether a plan can do without this message: nothing depends on it, and other steps make changes."""
+        if not isinstance(step, ActionStep) or not step.is_message or step.on_failure != OnFailure.CONTINUE:
+            return False
+        return not (step.approvals or step.enables or step.disables) and any(map(makes_changes, self.steps))
 
     @property
     def resumes_gitops(self) -> bool:

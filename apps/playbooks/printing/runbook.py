@@ -14,7 +14,7 @@ from apps.playbooks.definition.placeholders import (
     PLACEHOLDER_LABELS,
     SEND_TIME_PLACEHOLDERS,
     iter_nested_names,
-    substitute,
+    to_template,
 )
 from apps.playbooks.definition.playbook import (
     ActionStep,
@@ -29,6 +29,7 @@ from apps.playbooks.definition.playbook import (
     Stage,
     Step,
 )
+from apps.playbooks.definition.rendering import label_placeholders, render_free_text, substitute_known
 from apps.playbooks.definition.vocabulary import Recommendation
 from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
 from apps.playbooks.matrix.wording import format_percent_range
@@ -120,7 +121,7 @@ class _MarkdownRenderer:
 
     def fill_placeholders(self, template: object) -> Any:
         """Replace placeholders with their labels in a string or in nested mappings and lists."""
-        return substitute(template, self.placeholder_labels)
+        return substitute_known(template, self.placeholder_labels)
 
     def render_preamble(self, has_legacy_defaults: bool) -> Iterator[str]:
         """Yield the sections to read before starting."""
@@ -129,7 +130,7 @@ class _MarkdownRenderer:
         yield from _render_section("When to use", [*definition.when_to_use, *triggers])
         yield from _render_section("When not to use", definition.when_not_to_use)
         yield from _render_decision_table(definition)
-        yield from _render_section("Prerequisites", definition.preconditions)
+        yield from _render_section("Prerequisites", map(label_placeholders, definition.preconditions))
         yield from _render_section("Required approvers", _render_approval_rules(definition, has_legacy_defaults))
 
         escalation_levels = []
@@ -189,10 +190,11 @@ class _MarkdownRenderer:
             yield "## Message templates\n"
             yield from map(self._render_message, definition.messages)
         for checklist in definition.checklists:
-            yield from _render_checklist(checklist)
+            yield from _render_checklist(checklist, self.placeholder_labels)
         checks = [text for stage in definition.verification for text in self._render_stage(stage)]
         yield from _render_section("Follow-up checks", checks)
-        yield from _render_section("Records", definition.documentation_tasks, checkboxes=True)
+        records = [render_free_text(text, self.placeholder_labels) for text in definition.documentation_tasks]
+        yield from _render_section("Records", records, checkboxes=True)
         yield from _render_section("Related links", map(_format_link, definition.links))
         if definition.background:
             yield f"## Background\n\n{definition.background.strip()}\n"
@@ -208,7 +210,7 @@ class _MarkdownRenderer:
 
         marker = f"{position}. "
         indent = " " * len(marker)  # align nested content with the item's text
-        markdown = f"{marker}**{step.name}**\n"
+        markdown = f"{marker}**{self.fill_placeholders(to_template(step.name))}**\n"
         for line in lines:
             indented_line = line.replace("\n", f"\n{indent}  ")
             markdown += f"{indent}- {indented_line}\n"
@@ -262,11 +264,15 @@ class _MarkdownRenderer:
         return f"### {message.name}\n\nAudience: {message.audience}{channel_suffix}\n\n{fence_code(text)}\n"
 
     def _render_stage(self, stage: Stage) -> Iterator[str]:
-        texts = [item.text for item in stage.items]
+        title = render_free_text(stage.title, self.placeholder_labels)
+        texts = [render_free_text(item.text, self.placeholder_labels) for item in stage.items]
         for check_step in stage.checks:
-            texts += [f"{check_step.name}. {text}" for text in self._render_check_per_environment(check_step.check)]
+            texts += [
+                f"{label_placeholders(check_step.name)}. {text}"
+                for text in self._render_check_per_environment(check_step.check)
+            ]
         for text in texts:
-            yield f"{stage.title} ({stage.from_minutes}-{stage.until_minutes} minutes): {text}"
+            yield f"{title} ({stage.from_minutes}-{stage.until_minutes} minutes): {text}"
 
 
 def _format_base_url(url: str) -> str:
@@ -367,10 +373,10 @@ def _format_link(link: Link) -> str:
     return f"[{link.title}]({link.url})" if link.url else link.title
 
 
-def _render_checklist(checklist: Checklist) -> Iterator[str]:
+def _render_checklist(checklist: Checklist, labels: Mapping[str, str]) -> Iterator[str]:
     return _render_section(
-        f"Checklist {checklist.when} the run: {checklist.title}",
-        map(_format_checklist_item, checklist.items),
+        f"Checklist {checklist.when} the run: {render_free_text(checklist.title, labels)}",
+        (render_free_text(_format_checklist_item(item), labels) for item in checklist.items),
         checkboxes=True,
     )
 
@@ -387,5 +393,5 @@ def _format_checklist_item(item: ChecklistItem) -> str:
     elif item.due_business_days:
         details.append(f"within {item.due_business_days} business days")
     if item.verified_by:
-        details.append(f"skip if step “{item.verified_by}” succeeded in the portal")
+        details.append(f"skip if step “{label_placeholders(item.verified_by)}” succeeded in the portal")
     return f"{item.text} ({', '.join(details)})" if details else item.text

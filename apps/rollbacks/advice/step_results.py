@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from urllib.parse import quote
 
 from django.utils.text import capfirst
 
 from apps.core.parsing.secrets import redact_secrets
-from apps.playbooks.definition import InputKind, Step, iter_nested_names
+from apps.playbooks.definition import InputKind, Step, format_value, iter_nested_names
 from apps.providers import registry
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
 from apps.rollbacks.advice.step_predictions import StepPrediction
@@ -19,6 +20,7 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.planner import PlanResult
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.states import StepKind
+from rollback_portal.sdk.contract import ValueFormat
 from rollback_portal.sdk.redaction import redact
 from rollback_portal.text import format_count
 
@@ -56,6 +58,7 @@ def list_step_results(
     hidden_names = _list_free_text_inputs(proposal_input)
     typed_values = [plan.values.get(name) for name in hidden_names]
     secrets = [str(text) for value in typed_values for text in (value if isinstance(value, list) else [value]) if text]
+    secrets += [quote(secret, safe="") for secret in secrets]  # as they appear in a URL
     # Planning adds and omits steps, so a step's position in the plan differs from that in the playbook.
     unmatched = dict(enumerate(plan.selected_steps, start=1))
     omitted = list(plan.omitted)
@@ -172,7 +175,7 @@ def _iter_values(
         elif flags and value == flags:  # each has a row of its own
             text = format_count(len(flags), "flag")
         else:
-            text = ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+            text = format_value(value, ValueFormat.TEXT)
         yield f"{{{name}}}", text or "Empty"
 
 

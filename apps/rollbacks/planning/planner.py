@@ -21,6 +21,7 @@ from apps.playbooks.definition import (
     iter_nested_names,
     may_revert_code,
     only_starts_service,
+    render_name,
     restores_release,
     starts_service,
 )
@@ -103,6 +104,7 @@ class PlanResult:
     findings: list[Finding] = field(default_factory=list)
     connections: dict[str, Connection] = field(default_factory=dict)  # those of the steps, by role
     values: Mapping[str, object] = field(default_factory=dict)  # of the placeholders
+    unsendable: dict[int, str] = field(default_factory=dict)  # why each optional message is omitted, by position
     selected_steps: Sequence[Step] = ()  # what `steps` and `unresolved` were planned from, by position
 
     @property
@@ -278,7 +280,7 @@ def _plan_available_steps(
             else:
                 optional[position] = unavailable[position]
 
-    if reasons := availability.select_omitted(steps, optional):
+    if reasons := availability.select_omitted(steps, optional) | result.unsendable:
         result.omitted += [applicable_steps.OmittedStep(steps[old - 1].name, reasons[old]) for old in sorted(reasons)]
         kept_positions = [old for old in range(1, len(steps) + 1) if old not in reasons]
         new_positions = {old: new for new, old in enumerate(kept_positions, start=1)}
@@ -306,17 +308,17 @@ def _plan_steps(result: PlanResult, proposal_input: ProposalInput, values: Mappi
     environment = proposal_input.environment
     result.selected_steps = proposal_input.definition.steps
     for position, step in enumerate(proposal_input.definition.steps, start=1):
-        unknown_names = proposal_input.unknown_names.intersection(iter_nested_names(asdict(step)))
+        unknown_names = proposal_input.unknown_names.intersection(iter_nested_names(asdict(step) | {"name": ""}))
         if unknown_names and not _lacks_connection(step, environment):
             placeholders = ", ".join("{" + name + "}" for name in sorted(unknown_names))
             reason = f"The step needs a value for {placeholders}."
-            result.unresolved.append(UnresolvedStep(position, step.name, reason, is_blocked=False))
+            result.unresolved.append(UnresolvedStep(position, render_name(step.name, values), reason, is_blocked=False))
         else:
-            _plan_step(result, environment, step, position, values)
+            _plan_step(result, proposal_input, step, position, values)
     for stage in proposal_input.definition.verification:
         for check in stage.checks:
             if _lacks_connection(check, environment):  # records the problem; `build_draft` plans the other checks
-                _plan_step(result, environment, check, FOLLOW_UP_POSITION, values)
+                _plan_step(result, proposal_input, check, FOLLOW_UP_POSITION, values)
     target = proposal_input.target if proposal_input.has_target else None
     sent = [switch.deployment for switch in proposal_input.untargeted_switches]
     add_identity_parameters(result.readings, (proposal_input.previous, target, *sent))
@@ -325,18 +327,23 @@ def _plan_steps(result: PlanResult, proposal_input: ProposalInput, values: Mappi
 
 
 def _plan_step(
-    result: PlanResult, environment: Environment, step: Step, position: int, values: Mapping[str, object]
+    result: PlanResult, proposal_input: ProposalInput, step: Step, position: int, values: Mapping[str, object]
 ) -> None:
+    environment = proposal_input.environment
     readings: list[PartReading] = []
     try:
         spec = plan_step(environment, step, position, values, readings, result.connections)
     except InvalidInputError as error:
         code = error.code if error.code == "credentials_unreadable" else "step_invalid"
+        reason = error.message.removeprefix(f"Step {position}: ").removesuffix(".")
         if _lacks_connection(step, environment):
-            code = "connection_missing"
+            code, reason = "connection_missing", f"{environment} has no connection for it"
+        if proposal_input.definition.is_optional_message(step):
+            result.unsendable[position] = f"it is optional and cannot be sent. {reason}"
+            return
         result.add_problem(PlanProblem(error, code, position or None))
         if position != FOLLOW_UP_POSITION:
-            result.unresolved.append(UnresolvedStep(position, step.name, error.message))
+            result.unresolved.append(UnresolvedStep(position, render_name(step.name, values), error.message))
         return
     if position != FOLLOW_UP_POSITION:
         result.steps.append(spec)

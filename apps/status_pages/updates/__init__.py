@@ -17,7 +17,6 @@ from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
 from apps.status_pages.updates.message_templates import (
     MessageTemplate,
     fill_template,
-    get_incident_variables,
     list_templates,
 )
 from apps.status_pages.updates.playbook_messages import StatusPageEntry, list_status_page_entries
@@ -35,3 +34,4 @@ from apps.status_pages.updates.resolution import (
     get_resolution_text,
     list_resolution_effects,
 )
+from apps.status_pages.updates.variables import get_incident_variables

@@ -24,6 +24,7 @@ from rollback_portal.adapters.slack.blocks import (
 )
 from rollback_portal.adapters.slack.search import EVENT_TYPE
 from rollback_portal.sdk.capabilities.chat import Button, Message
+from rollback_portal.sdk.shortening import shorten_text
 
 MAX_BUTTON_TEXT_LENGTH, MAX_CONFIRMATION_LENGTH = 75, 300
 
@@ -71,17 +72,7 @@ def _format_text_with_mentions(message: Message, limit: int) -> str:
 
 def escape_and_truncate(text: str, limit: int) -> str:
     """Escape the text, truncating it so that the escaped form has at most `limit` characters."""
-    escaped = escape_text(text)
-    if len(escaped) <= limit:
-        return escaped
-    characters = []
-    remaining = limit - len("…")
-    for character in text:
-        remaining -= len(escape_text(character))
-        if remaining < 0:
-            break
-        characters.append(character)
-    return escape_text("".join(characters)) + "…"
+    return escape_text(shorten_text(text, limit, lambda part: len(escape_text(part))))
 
 
 def iter_blocks(message: Message) -> Iterator[Block]:
@@ -96,7 +87,7 @@ def iter_blocks(message: Message) -> Iterator[Block]:
         # Facts are "Name: value" lines. Escaping can make one five times longer ("&" becomes "&amp;"), so a sixth of
         # the limit always fits, with room for markup.
         max_raw_length = MAX_FACT_LENGTH // 6
-        fact_texts = [format_fact(fact[:max_raw_length]) for fact in message.facts[:MAX_FACTS]]
+        fact_texts = [format_fact(shorten_text(fact, max_raw_length)) for fact in message.facts[:MAX_FACTS]]
         yield SectionBlock(fields=[build_markdown(fact_text, MAX_FACT_LENGTH) for fact_text in fact_texts])
     if message.buttons:
         yield ActionsBlock(elements=[_build_button(button) for button in message.buttons])
