@@ -15,6 +15,7 @@ from django.utils import timezone as zones
 
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import parse_timestamp
+from apps.core.time_zones import format_zone_name
 from rollback_portal.sdk import timestamps
 
 INPUT_FORMAT = "%Y-%m-%dT%H:%M"
@@ -64,10 +65,7 @@ def resolve_local_time(
 
 def format_zoned_time(local_time: datetime) -> str:
     """Format a time in its own zone, for text that is read later or elsewhere: `19 Aug 2026, 09:00 AEST`."""
-    zone_name = f"{local_time:%Z}"
-    if zone_name[:1] in "+-":  # a zone without an abbreviation is named by its offset, such as "+04"
-        zone_name = f"UTC{zone_name}"
-    return f"{local_time.day} {local_time:%b %Y, %H:%M} {zone_name}"
+    return f"{local_time.day} {local_time:%b %Y, %H:%M} {format_zone_name(local_time)}"
 
 
 class LocalDateTimeField(forms.DateTimeField):
