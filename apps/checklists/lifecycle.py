@@ -251,7 +251,7 @@ def reopen_automatically(items: QuerySet[Item], *, reason: str) -> None:
             item.closing_reason = ""
             item.save(update_fields=["state", "closing_reason"])
             details = {"text": item.text, "note": f" – {reason}", "evidence": "", "checklist": item.checklist.title}
-            record_event(events.ITEM_REOPENED, item, by=SYSTEM, incident=item.checklist.incident_id, **details)
+            record_event(events.ITEM_REOPENED, item, details, by=SYSTEM, incident=item.checklist.incident_id)
 
 
 def _is_open_since(item: Item, since: datetime | None) -> bool:

@@ -26,8 +26,7 @@ from apps.readiness.stored_results import parse_results
 from apps.releases.targets import check_default_target, list_targets
 from apps.releases.tracking import HostReport, apply_host_report, fetch_host_report
 from apps.rollbacks.advice import PlanPreview, build_anonymous_requester, build_unsaved_incident, preview_plan
-from apps.rollbacks.planning import choose_target, needs_target, select_default_playbook
-from apps.rollbacks.planning.plan_types import get_playbook_name
+from apps.rollbacks.planning import choose_target, get_playbook_name, needs_target, select_default_playbook
 
 HOST_TIMEOUT_SECONDS = 10.0
 MAX_SMALL_TEAM_SIZE = 2

@@ -13,7 +13,13 @@ from apps.providers.connections.credentials import (
     load_config,
     load_offline_config,
 )
-from apps.providers.connections.findings import get_expiry, list_names, parse_findings, serialize_findings
+from apps.providers.connections.findings import (
+    StoredFindings,
+    get_expiry,
+    list_names,
+    parse_findings,
+    serialize_findings,
+)
 from apps.providers.connections.lifecycle import add_connection, run_connection_check
 from apps.providers.connections.rejections import get_visible_rejections
 from apps.providers.connections.target_accounts import get_target_accounts

@@ -20,8 +20,14 @@ from apps.providers.connections import DecryptionError, EncryptionKeysError, get
 from apps.providers.models import Connection
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import build_fingerprint
-from apps.rollbacks.planning import FOLLOW_UP_POSITION, PlannedStep, StepSpec, list_changing_steps, plan_step
-from apps.rollbacks.planning.plan_types import get_playbook_name
+from apps.rollbacks.planning import (
+    FOLLOW_UP_POSITION,
+    PlannedStep,
+    StepSpec,
+    get_playbook_name,
+    list_changing_steps,
+    plan_step,
+)
 from rollback_portal.sdk.contract import Availability, Risk
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 

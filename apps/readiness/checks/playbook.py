@@ -41,13 +41,13 @@ from apps.rollbacks.planning import (
     PlannedStep,
     StepRejectedError,
     StepSpec,
+    get_playbook_name,
     is_access_failure,
     list_preconditions,
     list_with_missing_roles,
     may_refuse_proposal,
     switches_release,
 )
-from apps.rollbacks.planning.plan_types import get_playbook_name
 from apps.rollbacks.states import EXCLUSIVE_STATES, PROGRESSING_STATES
 from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES

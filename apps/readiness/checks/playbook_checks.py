@@ -20,8 +20,7 @@ from apps.readiness.links import get_step_url
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, classify_failure
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import ReadPolicy, run_checks
-from apps.rollbacks.planning.plan_types import get_playbook_name
+from apps.rollbacks.planning import ReadPolicy, get_playbook_name, run_checks
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.isolation.row_security import release_connection

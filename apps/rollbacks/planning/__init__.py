@@ -22,7 +22,7 @@ from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.formatting import as_sentence, list_step_losses
 from apps.rollbacks.planning.manual_conversion import find_blocking_manual_step
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
-from apps.rollbacks.planning.plan_types import ApprovalTerms, StepSpec, load_plan
+from apps.rollbacks.planning.plan_types import ApprovalTerms, StepSpec, get_playbook_name, load_plan
 from apps.rollbacks.planning.preconditions import list_preconditions, may_refuse_proposal, run_checks
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.production_reach import (

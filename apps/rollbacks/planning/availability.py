@@ -17,11 +17,11 @@ from apps.playbooks.definition import OnFailure, Step, makes_changes
 from apps.providers.connections import (
     DecryptionError,
     EncryptionKeysError,
+    StoredFindings,
     get_availability,
     load_config,
     serialize_findings,
 )
-from apps.providers.connections.findings import StoredFindings
 from apps.providers.models import Connection
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import as_sentence

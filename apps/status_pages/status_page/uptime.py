@@ -89,7 +89,7 @@ class ComponentRecord:
     @cached_property
     def unrecorded_days(self) -> list[Day]:
         """The failing days on which there was no outage, published incident or maintenance."""
-        periods = [*self.published, *(row.outage for row in self.measured)]
+        periods: list[Disruption | Outage] = [*self.published, *(row.outage for row in self.measured)]
         failing = [day for day in self.days if day.date in self.failing_dates]
         return [day for day in failing if not any(_overlaps(period, day) for period in periods)]
 

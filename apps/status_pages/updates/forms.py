@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
-from typing import cast
+from typing import Any, cast
 from uuid import UUID
 
 from django import forms
@@ -253,7 +253,7 @@ class ComposerForm(forms.Form):
         texts = {
             name: self.cleaned_data.get(name, "") for name in ("text", "subject", "instructions", "data_loss_notice")
         }
-        values = self.cleaned_data | fill_update(self.incident, widest, texts, by=self.person)
+        values: dict[str, Any] = self.cleaned_data | fill_update(self.incident, widest, texts, by=self.person)
         return [
             Update(
                 id=new_id(),
