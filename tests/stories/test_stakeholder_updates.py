@@ -41,7 +41,7 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     commander.get_by_label("Message").fill(UPDATE)
     commander.get_by_label("What you need to do").fill(INSTRUCTIONS)
     commander.get_by_role("button", name="Post update").click()
-    expect(stakeholder.get_by_text(UPDATE)).to_be_visible()
+    expect(stakeholder.get_by_text(UPDATE, exact=True)).to_be_visible()
 
     plan_path = propose(commander)
     demo.stall_propagation()
