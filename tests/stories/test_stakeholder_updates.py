@@ -59,7 +59,7 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     reload_until_state(commander, "succeeded")
     # The run keeps the step name of its original revision.
     expect(commander.locator('[data-step="3"]')).to_contain_text("Check that the application loads")
-    expect(stakeholder.get_by_text(INSTRUCTIONS)).to_be_in_viewport()
+    expect(stakeholder.get_by_text(INSTRUCTIONS, exact=True)).to_be_in_viewport()
     assert stakeholder.evaluate(marker_check)
     assert_no_internal_leak(
         stakeholder, fetched_urls, [demo.url + internal_path for internal_path in (path, f"{path}timeline/", plan_path)]
