@@ -10,7 +10,7 @@ from tests.conventions.sources import read_document
 
 
 def test_tutorial_creates_a_failing_shop(default_simulators: Simulators) -> None:
-    tutorial = read_document("start/tutorial.md")
+    tutorial = read_document("start/tour.md")
     [shop] = re.findall(r"SHOP='(.*?)'", tutorial, re.DOTALL)
     [token] = re.findall(r"vercel_simulated_\w+", tutorial)
 
