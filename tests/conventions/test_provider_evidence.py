@@ -46,7 +46,7 @@ class Claim(NamedTuple):
     source: str
 
 
-SECTION = get_section(read_document("reference/providers.md"), "How the adapters are tested")
+SECTION = get_section(read_document("reference/support.md"), "How the adapters are tested")
 CLAIMS = [Claim(*cells) for cells in parse_table_rows(SECTION)]
 
 
