@@ -1,7 +1,7 @@
 """Delivery metrics per service: deployment frequency, change failure rate and recovery time. Read-only.
 
 The unit is the release, so one that reaches several production environments counts once, and so does its failure.
-docs/behaviour/metrics.md states the method. The number of queries is constant.
+docs/respond/monthly-report.md states the method. The number of queries is constant.
 """
 
 from __future__ import annotations
