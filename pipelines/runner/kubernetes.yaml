@@ -1,4 +1,4 @@
-# See docs/behaviour/runners.md for the ConfigMap and the Secret that this needs.
+# See docs/configure/runners.md for the ConfigMap and the Secret that this needs.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

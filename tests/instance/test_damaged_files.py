@@ -33,7 +33,7 @@ LATER_FILES = {
 
 def load_classes() -> dict[str, str]:
     """Return the class of each path pattern, in the manual's order."""
-    manual = (ROOT / "docs/behaviour/data-directory.md").read_text()
+    manual = (ROOT / "docs/administer/troubleshooting.md").read_text()
     rows = re.findall(r"^\| (.+?) \| (Disposable|Essential) \|", manual, re.MULTILINE)
     return {pattern: file_class for cell, file_class in rows for pattern in re.findall("`(.+?)`", cell)}
 
@@ -44,7 +44,7 @@ def read_disposable_files(root: Path) -> dict[str, bytes]:
         if path.is_file():
             name = str(path.relative_to(root))
             matches = [file_class for pattern, file_class in classes.items() if fnmatch(name, pattern)]
-            assert matches, f"Classify {name} in docs/behaviour/data-directory.md."
+            assert matches, f"Classify {name} in docs/administer/troubleshooting.md."
             if matches[0] == "Disposable":
                 with suppress(FileNotFoundError):  # a temporary file of the running portal
                     contents[name] = path.read_bytes()

@@ -56,7 +56,7 @@ def list_topics(person):
 
 
 def test_every_documented_blocker_is_described():
-    section = (ROOT / "docs/behaviour/installation.md").read_text().split("### Blockers")[1].split("##")[0]
+    section = (ROOT / "docs/administer/troubleshooting.md").read_text().split("### Blockers")[1].split("##")[0]
     codes = {*re.findall(r"^\| `(\w+)`", section, re.MULTILINE), *WorkerStatus} - {WorkerStatus.OK}
     assert codes == problems.BLOCKERS.keys()
 

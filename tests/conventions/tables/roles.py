@@ -17,4 +17,4 @@ def build_roles_table() -> str:
     return format_table(("Role", "Slug", "Permissions"), rows)
 
 
-TABLES = (GeneratedTable("docs/behaviour/users.md", "standard-roles", build_roles_table),)
+TABLES = (GeneratedTable("docs/reference/roles.md", "standard-roles", build_roles_table),)
