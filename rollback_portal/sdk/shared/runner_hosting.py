@@ -140,11 +140,11 @@ class TargetStatus:
     stuck_reason: str = ""
     unfinished_release: str = ""
     has_workers: bool | None = None
-    health_path: str = ""
     is_starting: bool = False
     is_switching: bool | None = None
     restore_points: RestorePointReport | None = None
     restartable_services: tuple[RestartableService, ...] | None = None
+    health_path: str = ""
 
     @property
     def summary(self) -> str:
