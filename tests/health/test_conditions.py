@@ -176,6 +176,12 @@ def test_crashing_process_lasts_until_it_is_stable(environment):
     assert environment.conditions.get().has_recovered
 
 
+def test_crash_is_current_until_a_slow_poll_is_overdue(environment):
+    report_worker(environment, is_crashing=True, ago=300, quota_poll_seconds=175)
+    condition = environment.conditions.get()
+    assert [is_current(condition, environment, seconds_ago(ago)) for ago in (125, 0)] == [True, False]
+
+
 def test_removing_the_url_ends_its_conditions_without_a_recovery(environment, admin):
     record_rounds(environment, "xxx")
     report_worker(environment, is_crashing=True)

@@ -50,3 +50,4 @@ class ProcessFigures(Figures):
 
     restarts: int
     is_crashing: bool
+    poll_delay_seconds: float = 0

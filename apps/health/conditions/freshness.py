@@ -24,8 +24,9 @@ def is_current(condition: Condition, environment: Environment, now: datetime) ->
     seen_at = condition.last_seen_at
     is_replaced = environment.live_since is not None and seen_at < environment.live_since
     if condition.kind == ConditionKind.PROCESS:
-        is_crashing = ProcessFigures.from_condition(condition).is_crashing
-        return is_crashing and not is_replaced and is_recent(seen_at, now, MAX_HOST_REPORT_AGE)
+        figures = ProcessFigures.from_condition(condition)
+        max_age = MAX_HOST_REPORT_AGE + timedelta(seconds=figures.poll_delay_seconds)
+        return figures.is_crashing and not is_replaced and is_recent(seen_at, now, max_age)
     if condition.kind == ConditionKind.TRIGGER:
         return is_recent(seen_at, now, MAX_READING_AGE)
     if condition.kind == ConditionKind.CHECKS and is_replaced:

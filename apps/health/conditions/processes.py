@@ -20,7 +20,8 @@ def record_processes(environment: Environment) -> None:
         condition = open_by_name.pop(name, None)
         condition = condition or open_condition(environment, ConditionKind.PROCESS, name, host.reported_at)
         condition.last_seen_at = host.reported_at
-        condition.figures = asdict(ProcessFigures(host.unstable_processes[name].restarts, is_crashing=True))
+        restarts, delay_seconds = host.unstable_processes[name].restarts, host.poll_delay.total_seconds()
+        condition.figures = asdict(ProcessFigures(restarts, is_crashing=True, poll_delay_seconds=delay_seconds))
         condition.save()
     for name, condition in open_by_name.items():
         if name in host.recent_restarts:

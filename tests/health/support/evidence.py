@@ -44,10 +44,10 @@ def record_rounds(environment, pattern, *, ago=0, status=500, latency_ms=50, oth
     return save_rounds(rounds)
 
 
-def report_worker(environment, *, is_crashing, restarts=3, ago=0):
+def report_worker(environment, *, is_crashing, restarts=3, ago=0, **fields):
     processes = {"worker": {"restarts": restarts, "is_crashing": is_crashing}}
     report = {"at": seconds_ago(ago).isoformat(), "live": environment.live.reference, "processes": processes}
-    save_host_report(environment, add_recent_restarts(report, environment.host_report))
+    save_host_report(environment, add_recent_restarts(report | fields, environment.host_report))
 
 
 def record_smoke_test(environment, state, *, ago=0, **fields):
