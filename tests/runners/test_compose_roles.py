@@ -14,6 +14,7 @@ from rollback_portal.runner.compose.images import Image
 from rollback_portal.runner.compose.project import Project, Role
 from rollback_portal.runner.compose.rollout import serialise_rollout
 from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.compose.status import _find_health_path
 from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.compose.workers import list_workers
 from rollback_portal.runner.protocol import JobResult, JobStatus
@@ -395,6 +396,22 @@ def test_workers_are_the_application_services_that_receive_no_requests(server, n
     project = server.open_project()
 
     assert list_workers(ProjectState.read(project), project.proxies) == workers
+
+
+def test_health_path_is_that_of_an_application_service(server):
+    def check(path):
+        return {"test": ["CMD", "curl", f"http://localhost{path}"]}
+
+    server.services = {
+        "a": database(healthcheck=check("/store")),
+        "b": proxy(healthcheck=check("/proxy"), depends_on="d"),
+        "c": service(depends_on="a"),
+        "d": service(healthcheck=check("/up"), depends_on="a"),
+    }
+    server.orphans = ()
+    project = server.open_project()
+
+    assert _find_health_path(ProjectState.read(project), project) == "/up"
 
 
 HOUR_NANOSECONDS = 3600 * 10**9

@@ -329,6 +329,19 @@ def test_only_crashed_tasks_of_the_live_deployment_count_as_restarts(service: Se
     assert PROVIDER.live(service.access).processes == (ProcessStatus("task", 0),)
 
 
+def test_health_path_is_that_of_the_container(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert PROVIDER.live(service.access).health_path == ""
+    describe = client.describe_task_definition
+
+    def describe_with_health_check(access: ConnectionConfig, name: str) -> Any:
+        definition: Any = describe(access, name)
+        definition["containerDefinitions"][0]["healthCheck"] = {"command": ["CMD-SHELL", "curl -f localhost:80/up"]}
+        return definition
+
+    monkeypatch.setattr(client, "describe_task_definition", describe_with_health_check)
+    assert PROVIDER.live(service.access).health_path == "/up"
+
+
 def test_policy_without_task_permissions_still_rolls_back(service: Service) -> None:
     service.control("configure", denied_operations=["ListTasks"])
     assert PROVIDER.live(service.access).processes is None

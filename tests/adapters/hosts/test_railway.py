@@ -173,6 +173,13 @@ def test_health_check_in_the_config_file_marks_a_server(driver: HostDriver) -> N
     assert RAILWAY.live(driver.access).problem == "The active deployment is stopped."
 
 
+def test_health_path_in_the_config_file_overrides_the_setting(driver: HostDriver) -> None:
+    driver.configure(instance={"healthcheckPath": "/health"})
+    assert RAILWAY.live(driver.access).health_path == "/health"
+    driver.configure(config_file={"healthcheckPath": "/up"})
+    assert RAILWAY.live(driver.access).health_path == "/up"
+
+
 def test_schedule_in_the_config_file_marks_a_job(driver: HostDriver) -> None:
     driver.configure(has_exited=True, config_file={"cronSchedule": "0 3 * * *"})
     assert not RAILWAY.live(driver.access).problem

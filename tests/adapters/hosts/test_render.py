@@ -45,6 +45,10 @@ def test_rollback_deploy_is_an_alias_only_if_its_target_is_certain(
     assert len(live.deployments) == (3 if is_recognised else 4)
 
 
+def test_health_path_is_reported(access: ConnectionConfig) -> None:
+    assert RENDER.live(access).health_path == "/"
+
+
 def test_variables_and_a_lower_instance_count_are_risks(
     access: ConnectionConfig, call: ActionCall, simulators: Simulators
 ) -> None:

@@ -1,9 +1,12 @@
 """The portal loses its own network while it observes a release."""
 
 import errno
+from datetime import timedelta
 
 import pytest
 
+from apps.deployments.models import MonitoringChange
+from apps.deployments.services import change_environment
 from apps.health.models import ReleaseObservation
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.targets.eligibility import get_eligibility
@@ -47,6 +50,15 @@ def test_replaced_release_is_not_observed_again(team, outage):
     team.deploy("v2")
     assert team.run(release, 1).state == "inconclusive"
     assert not ReleaseObservation.objects.exclude(retry_at=None).exists()
+
+
+@pytest.mark.parametrize(("is_continuous", "delay"), [(True, timedelta(minutes=10)), (False, timedelta(hours=6))])
+def test_retries_back_off_further_if_the_site_scales_to_zero(team, outage, is_continuous, delay):
+    change_environment(team.environment, by=team.admin, monitoring=MonitoringChange(is_continuous=is_continuous))
+    assert team.run(team.deploy("v1"), 360, step=60).state == "inconclusive"
+    team.now += timedelta(days=7)
+    team.poll()
+    assert ReleaseObservation.objects.get().retry_at == team.now + delay
 
 
 def test_repeats_are_limited(team, outage, monkeypatch):
