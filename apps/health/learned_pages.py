@@ -15,13 +15,13 @@ from django.db.models import F, OuterRef, Subquery
 from pydantic import BaseModel
 
 from apps.deployments.models import Deployment, Environment, LivePeriod
-from apps.health.definition import list_paths
+from apps.health.definition import is_version_api, list_paths
 from apps.health.models import LearnedSite
 from rollback_portal.text import join_names
 
 PAGES_SOURCE = "pages"
 MAX_PAGES = 6
-SINGLE_PAGE_WARNING = "Only one page could be checked, so a fault on any other page goes unnoticed."
+SINGLE_PAGE_WARNING = "Only one page could be checked, so synthetic checks miss a fault on any other page."
 
 
 class PageKind(StrEnum):
@@ -42,6 +42,7 @@ class LearnedPage(BaseModel, frozen=True):
     """A page and its latest result. Stored as JSON under the field names."""
 
     path: str
+    base_url: str = ""  # replaces the public URL, whose home page may redirect to "www." or HTTPS
     kind: PageKind = PageKind.LINK
     state: PageHealth = PageHealth.UNKNOWN
     status: int | None = None
@@ -177,6 +178,7 @@ def list_single_page_ids(environments: Collection[Environment]) -> set[UUID]:
         environment = by_id[pk]
         paths = {"" if path in (shell_paths or ()) else path for path in list_paths(environment)}
         learned = parse_pages(stored or ()) if learns_pages(environment) else []
-        if len(paths) == 1 and not any(page.is_further_page for page in learned):
+        page_count = sum(page.is_further_page for page in learned) + (not is_version_api(environment))
+        if len(paths) == 1 and page_count <= 1:
             single_ids.add(pk)
     return single_ids

@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
 from http import HTTPStatus
-from urllib.parse import urljoin
+from urllib.parse import urljoin, urlsplit
 from urllib.robotparser import RobotFileParser
 
 from apps.deployments.models import Environment
@@ -24,9 +24,9 @@ from apps.health.links import ROBOT_NAME, Link, get_safe_path, parse_links, sort
 from apps.health.markup import is_html
 from apps.health.probes.http import ProbeResult
 from apps.health.probes.probing import PASSWORD_FIELD_RE, PathResult
-from apps.health.probes.redirects import REDIRECT_STATUSES, RedirectChain, follow_urls
+from apps.health.probes.redirects import REDIRECT_STATUSES, RedirectChain, follow_urls, is_same_site
 from apps.health.probes.responses import Responder
-from apps.providers.runners import ProbeRoute
+from apps.providers.runners import ProbeRoute, is_loopback
 
 MAX_NEW_REQUESTS = 2 * MAX_PAGES  # for pages that have not been learned
 MAX_HOME_REDIRECTS = 3
@@ -45,6 +45,7 @@ class PageChecker:
         self.is_complete = True  # False if the home page or robots.txt failed, so that pages may have been missed
         self._deadline = time.monotonic() + MAX_CHECK_SECONDS
         self._home: ProbeResult | None = None
+        self._base_url = environment.public_url  # on the origin at which the home page arrives
         headers = load_headers(environment)
         values = {
             key: value
@@ -62,6 +63,9 @@ class PageChecker:
     ) -> list[LearnedPage]:
         """Request the known pages and a few new ones. `home` is the home page, if it has just been loaded."""
         self._home = self._load_home(home)
+        if self._home:
+            self._base_url = self._get_base_url(self._home.url)
+            known = [page.model_copy(update={"base_url": self._base_url}) for page in known]
         queue, skipped = self._list_candidates()
         skipped |= {*removed_paths, *list_paths(self.environment)}
         robots = self._load_robots() if queue or known else None
@@ -80,9 +84,9 @@ class PageChecker:
                 linked[page.path] = results[page.path]
             else:
                 linked[page.path], location = self._request(page)
-                if path := get_safe_path(location, self.environment.public_url):
+                if path := get_safe_path(location, self._base_url):
                     kind = PageKind.SIGN_IN if Link(location).is_sign_in else page.kind
-                    queue.appendleft(LearnedPage(path=path, kind=kind))
+                    queue.appendleft(LearnedPage(path=path, base_url=self._base_url, kind=kind))
             if sum(page.state is PageHealth.WORKING for page in linked.values()) == MAX_PAGES:
                 break
         return list((linked | results).values())
@@ -94,7 +98,7 @@ class PageChecker:
     def _request(self, page: LearnedPage) -> tuple[LearnedPage, str]:
         """Also return where the page redirects to, or ""."""
         is_known = page.is_known
-        page = LearnedPage(path=page.path, kind=page.kind, is_home=page.is_home, is_duplicate=page.is_duplicate)
+        page = LearnedPage(**page.model_dump(include={"path", "base_url", "kind", "is_home", "is_duplicate"}))
         if time.monotonic() >= self._deadline:
             return page, ""
         chain = self._get(self._get_url(page), is_api=page.kind is PageKind.HEALTH)
@@ -116,48 +120,59 @@ class PageChecker:
         return follow_urls([url], self.route, "GET", self._headers, api_urls=api_urls, follow_redirects=False)[0]
 
     def _get_url(self, page: LearnedPage) -> str:
-        return build_url(self.environment, {"path": page.path})
+        return build_url(self.environment, {"path": page.path}, page.base_url)
+
+    def _get_base_url(self, home_url: str) -> str:
+        """Return the public URL, on the home page's origin if that differs only by "www." or a change to HTTPS."""
+        public_url = self.environment.public_url
+        if not get_origin(home_url) or not is_same_site(public_url, home_url):
+            return public_url
+        home = urlsplit(home_url)
+        if home.username is not None or is_loopback(home.hostname or ""):  # it may mean the runner's machine
+            return public_url
+        return urlsplit(public_url)._replace(scheme=home.scheme, netloc=home.netloc).geturl()
 
     def _load_home(self, loaded: ProbeResult | None) -> ProbeResult | None:
-        """Return the page at which a visitor who is not signed in arrives, or None if there is none on this origin."""
-        public_url = self.environment.public_url
-        if loaded and get_origin(loaded.url) == get_origin(public_url) and not self.environment.monitoring.header_names:
+        """Return the page at which a visitor who is not signed in arrives, or None if there is none on this site."""
+        if loaded and not self.environment.monitoring.header_names:
             return loaded
-        path = HOME_PATH
+        path, base_url = HOME_PATH, self.environment.public_url
         for _ in range(1 + MAX_HOME_REDIRECTS):
-            chain = self._get(build_url(self.environment, {"path": path}))
+            chain = self._get(build_url(self.environment, {"path": path}, base_url))
             state = _judge(chain)
             if state is PageHealth.WORKING:
                 return chain.final
             self.is_complete = state is PageHealth.ABSENT
-            if not (path := get_safe_path(_get_location(chain.final), public_url)):
+            location = _get_location(chain.final)
+            base_url = self._get_base_url(location)
+            if not (path := get_safe_path(location, base_url)):
                 break
         return None
 
     def _list_candidates(self) -> tuple[deque[LearnedPage], set[str]]:
         """Return the pages to try, the most useful first, and the paths that the home page says not to request."""
-        public_url, home = self.environment.public_url, self._home
+        base_url, home = self._base_url, self._home
         response = home.masked_response if home else None
         links = parse_links(response, home.url) if home and response and is_html(response) else []
-        paths = [(link, path) for link in links if (path := get_safe_path(link.url, public_url))]
+        paths = [(link, path) for link in links if (path := get_safe_path(link.url, base_url))]
         kinds = {}
-        if home and response and (path := get_safe_path(home.url, public_url)):
+        if home and response and (path := get_safe_path(home.url, base_url)):
             is_sign_in = path != HOME_PATH and (Link(home.url).is_sign_in or PASSWORD_FIELD_RE.search(response.body))
             if is_sign_in or HOME_PATH not in list_paths(self.environment):
                 kinds[path] = PageKind.SIGN_IN if is_sign_in else PageKind.LINK
         if sign_in_paths := [path for link, path in paths if link.is_sign_in and not link.is_excluded]:
             kinds.setdefault(sign_in_paths[0], PageKind.SIGN_IN)
         declared = self.environment.host_state.health_path
-        if declared and (path := get_safe_path(build_url(self.environment, {"path": declared}), public_url)):
+        if declared and (path := get_safe_path(build_url(self.environment, {"path": declared}, base_url), base_url)):
             kinds.setdefault(path, PageKind.HEALTH)
         for path in sort_by_variety(list(dict.fromkeys(path for link, path in paths if not link.is_excluded))):
             kinds.setdefault(path, PageKind.LINK)
-        pages = [LearnedPage(path=path, kind=kind) for path, kind in kinds.items()]
+        pages = [LearnedPage(path=path, base_url=base_url, kind=kind) for path, kind in kinds.items()]
         return deque(pages), {path for link, path in paths if link.is_excluded}
 
     def _load_robots(self) -> RobotFileParser | None:
         """Return the site's rules, or None if it may have some that could not be read."""
-        url = urljoin(self.environment.public_url, "/robots.txt")
+        url = urljoin(self._base_url, "/robots.txt")
         chain = self._get(url, is_api=True)
         location = _get_location(chain.final)
         if location.endswith("robots.txt") and get_origin(location) == get_origin(url):
@@ -179,7 +194,7 @@ class PageChecker:
         assert response is not None
         assert home.response is not None
         is_shell = is_html(response) and not result.is_truncated and parse_document(response, result.url).is_shell
-        is_same_url = page.path == get_safe_path(home.url, self.environment.public_url)
+        is_same_url = page.path == get_safe_path(home.url, self._base_url)
         is_duplicate = is_shell or (not is_same_url and response.body == home.response.body)
         is_home = is_same_url and HOME_PATH in list_paths(self.environment)
         return page.model_copy(update={"is_home": is_home, "is_duplicate": is_duplicate})

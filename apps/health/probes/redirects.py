@@ -226,7 +226,7 @@ def _find_stop_reason(chain: RedirectChain, route: ProbeRoute | None) -> StopRea
         return StopReason.INVALID_LOCATION
     if _is_loopback(chain.location) and not _is_loopback(chain.first.url):  # no visitor can follow it
         return StopReason.INVALID_LOCATION
-    if not _is_same_site(chain.final.url, chain.location):
+    if not is_same_site(chain.final.url, chain.location):
         return StopReason.OUT_OF_REACH
     leaves_runner = chain.final.via_runner and route is not None and not route.declares(chain.location)
     if leaves_runner and _is_loopback(chain.location):  # the portal would request its own machine
@@ -266,7 +266,7 @@ def _resolve_location(hop: http.ProbeResult, location: str, encoding: str) -> st
     return target
 
 
-def _is_same_site(url: str, target: str) -> bool:
+def is_same_site(url: str, target: str) -> bool:
     """Return True if the target differs from the URL's origin at most by "www." and by a change to HTTPS."""
     source, destination = urlsplit(url), urlsplit(target)
     if (source.hostname or "").removeprefix("www.") != (destination.hostname or "").removeprefix("www."):

@@ -113,10 +113,11 @@ def adopt_learned_pages(environment: Environment, *, by: Person) -> Environment:
     Raises ForbiddenError, ArchivedError, or ApplicationError if there are none.
     """
     permissions.may_manage_services(by).raise_if_denied()
-    pages = list_learned_pages(environment)
+    # As a monitored path, a page that has been removed or protected would count as an outage.
+    pages = [page for page in list_learned_pages(environment) if page.state is not PageHealth.ABSENT]
     if not pages:
         raise ApplicationError(
-            f"{environment} has no learned pages. Nothing was changed. Enter its paths in the environment's settings.",
+            f"{environment} has no learned pages to adopt. Nothing was changed. Enter its paths in its settings.",
             code="no_learned_pages",
         )
     paths = [*list_paths(environment), *(page.path for page in pages)]

@@ -1,5 +1,6 @@
 """The pages that verification learns where no paths are listed."""
 
+import socket
 from datetime import timedelta
 
 import pytest
@@ -15,7 +16,12 @@ from apps.health.symptoms import list_symptoms
 from apps.health.warning_kinds import WarningKind
 from apps.releases.marking import mark_good
 from apps.releases.tracking.live_release import request_verification
-from apps.releases.verification.page_learning import get_due_sites, get_new_sites, learn_first_pages
+from apps.releases.verification.page_learning import (
+    adopt_learned_pages,
+    get_due_sites,
+    get_new_sites,
+    learn_first_pages,
+)
 from rollback_portal.simulators.shared.organisations import MOTION_MAVERICKS
 from tests.accounts.factories import PersonFactory
 from tests.checks.support.probing import probe_environment
@@ -32,6 +38,19 @@ def shop(team, monkeypatch):
         team.configure(public_url=server.url, error_threshold_percent=20, verification_minutes=1)
         team.environment.refresh_from_db()
         yield server
+
+
+@pytest.fixture
+def www_host(team, shop, monkeypatch):
+    """Give the shop a host name, and return it with "www.". Both resolve to the shop."""
+    getaddrinfo = socket.getaddrinfo
+
+    def resolve(host, *args, **kwargs):
+        return getaddrinfo("127.0.0.1" if host.endswith("shop.test") else host, *args, **kwargs)
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    team.configure(public_url=f"http://shop.test:{shop.server_port}")
+    return f"www.shop.test:{shop.server_port}"
 
 
 def learn(team):
@@ -103,6 +122,31 @@ def test_sign_in_page_behind_the_home_page_is_named_but_is_no_second_page(team, 
         True,
     )
     assert list_single_page_ids([team.environment]) == {team.environment.pk}
+
+
+def test_pages_are_learned_on_the_host_to_which_the_home_page_redirects(team, shop, www_host):
+    shop.canonical_host = www_host
+    shop.pages["/robots.txt"] = "User-agent: *\nDisallow: /pricing"
+    assert learn(team) == ["/login"]
+    shop.statuses["/login"] = 500
+    failed = release(team, "v1")
+    assert (failed.verification.state, "/pricing" in shop.requests) == ("failed", False)
+    symptoms = list_symptoms(get_observation(failed))
+    assert confirm_symptoms(team.environment, symptoms, team.now) is Confirmation.CONFIRMED
+
+
+def test_www_host_is_another_origin_unless_the_home_page_redirects_to_it(team, shop, www_host):
+    shop.set_links(f'<a href="/a">More</a> <a href="http://{www_host}/login">Sign in</a>')
+    shop.redirect("/a", f"http://{www_host}/pricing")
+    assert (learn(team), shop.requests) == ([], ["/", "/robots.txt", "/a"])
+
+
+@pytest.mark.parametrize(("links", "is_single_page"), [("", True), (LINKS, False)])
+def test_version_endpoint_is_no_second_page_for_a_pre_approval(team, shop, links, is_single_page):
+    team.configure(version_endpoint={"path": "/version", "json": "version"})
+    shop.set_links(links)
+    assert "/" in learn(team)
+    assert bool(list_single_page_ids([team.environment])) is is_single_page
 
 
 def test_only_bypass_headers_are_sent(team, shop):
@@ -214,6 +258,14 @@ def test_broken_release_of_the_simulator_fails_by_a_linked_page(team, simulators
     verdict = release(team, "v2.31.0").verification
     assert verdict.state == "failed"
     assert "/share/00006 returned 500" in verdict.reason
+
+
+def test_page_that_the_live_release_lacks_is_not_adopted(team, shop):
+    learn(team)
+    del shop.pages["/pricing"]
+    release(team, "v1", 20)
+    assert list_paths(team) == ["/login", "/pricing"]
+    assert adopt_learned_pages(team.environment, by=team.admin).monitoring.paths == ("/", "/login")
 
 
 def test_administrator_removes_and_adopts_pages(team, shop):

@@ -22,6 +22,7 @@ class Shop(LocalThreadingHTTPServer):
         self.headers_by_path = {}
         self.requests = []
         self.received_headers = {}
+        self.canonical_host = ""  # every other host redirects to it
         self.set_links(LINKS)
 
     def set_links(self, links):
@@ -34,6 +35,11 @@ class Shop(LocalThreadingHTTPServer):
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         shop, path = self.server, self.path.partition("?")[0]
+        if shop.canonical_host not in ("", self.headers["Host"]):
+            self.send_response(301)
+            self.send_header("Location", f"http://{shop.canonical_host}{self.path}")
+            self.end_headers()
+            return
         shop.requests.append(self.path)
         shop.received_headers[path] = dict(self.headers)
         status = shop.statuses.get(path)
