@@ -185,7 +185,10 @@ class PageChecker:
             return None
         robots = RobotFileParser()
         body = response.body[:MAX_ROBOTS_BYTES] if state is PageHealth.WORKING else b""
-        robots.parse(body.decode("utf-8-sig", errors="replace").splitlines())
+        try:
+            robots.parse(body.decode("utf-8-sig", errors="replace").splitlines())
+        except ValueError:  # a delay with more digits than int() accepts
+            return None
         return robots
 
     def _compare_with_home(self, page: LearnedPage, result: ProbeResult, home: ProbeResult) -> LearnedPage:

@@ -113,6 +113,12 @@ def test_redirects_and_robots_exclusions_are_not_followed_blindly(team, shop):
     assert (shop.requests, team.site.request_count) == (["/", "/robots.txt", "/a", "/login", "/b", "/c", "/d"], 0)
 
 
+def test_no_link_is_requested_if_robots_rules_cannot_be_parsed(team, shop):
+    shop.set_links('<a href="/a">More</a>')
+    shop.pages["/robots.txt"] = f"User-agent: *\nCrawl-delay: {'9' * 5000}"
+    assert (learn(team), shop.requests) == ([], ["/", "/robots.txt"])
+
+
 def test_sign_in_page_behind_the_home_page_is_named_but_is_no_second_page(team, shop):
     shop.redirect("/", "/login?next=/")
     assert learn(team) == ["/login"]
