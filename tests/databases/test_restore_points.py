@@ -119,6 +119,7 @@ def test_one_plan_restores_code_and_data_and_undo_swaps_back(team):
     run = team.approve_and_run(run)
     assert (run.state, team.host.tables, team.environment.live.version) == ("succeeded", OLD_DATA, "v1")
     assert team.get_release("v2").rolled_back_by
+    assert [block.reference for block in team.environment.fix_blocks] == [run.reference]
     assert list_losses(run) == plan["losses"]
     assert "shop_before_p2" in run.steps.get().message
     assert team.host.report.kept_points == []
@@ -136,6 +137,7 @@ def test_one_plan_restores_code_and_data_and_undo_swaps_back(team):
     undo = team.approve_and_run(undo)
     assert (undo.state, team.host.tables, team.environment.live.version) == ("succeeded", NEW_DATA, "v2")
     assert team.host.contents["p3"]["orders"] == ["before", "meanwhile"]
+    assert team.environment.fix_blocks == []
     assert len(SchemaSource.objects.get().recent_changes) == 1
     assert get_error_code(team.request_undo(run)) == "undo_unavailable"
     team.mark_bad("v2")

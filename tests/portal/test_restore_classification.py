@@ -18,6 +18,7 @@ HARMLESS_KINDS_BY_REASON = {
         break_glass.used chat_account.linked connection.created connection.credentials_released deployment.marked_good
         deployment.pages_accepted deployment.redeployment_allowed deployment.rollback_mark_withdrawn
         deployment.verification_restored device.added drill_calendar.shared environment.given_back environment.restored
+        environment.fix_block_lifted
         environment.unpinned freeze.cancelled freeze.global_lift_approved freeze.lifted freeze.lifting_asked
         freeze.schedule_lifted group.mapped incident.reassessment_confirmed incident.suspect_cleared
         invite_link.approved invite_link.copied link.shared organisation.created person.added

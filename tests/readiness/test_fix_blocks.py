@@ -1,5 +1,7 @@
 """After a rollback, the deploy gate blocks new releases to production until someone names the fix."""
 
+from dataclasses import asdict
+
 import pytest
 from django.db import transaction
 
@@ -8,17 +10,20 @@ from apps.approvals.rules import GateApproval
 from apps.communications.runs.run_messages import describe_deploy_block
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.drills.models import Drill
+from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle.merging import merge
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.readiness.fix_naming import name_fix
 from apps.releases.marking import mark_good
-from apps.releases.tracking import poll_host_now
+from apps.releases.tracking import host, poll_host_now
 from apps.releases.tracking.fix_blocks import start_fix_block
 from apps.releases.tracking.live_release import record_went_live, withdraw_rollback_marks
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks import proposals
 from apps.rollbacks.engine.run_end import apply_follow_up
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.effectiveness import assess_due
 from apps.rollbacks.planning import load_plan
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -29,7 +34,7 @@ from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 from tests.releases.support.gate_names import ask
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, create_scoped_user
-from tests.rollbacks.conftest import ONLY_HOSTING, fleet, scenario
+from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally, fleet, scenario
 from tests.rollbacks.fleet import get_member
 from tests.rollbacks.support.outcomes import make_worse
 from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
@@ -49,6 +54,8 @@ approvals: {all_of: [founder, client-success-lead]}
 steps:
   - {name: Deploy, manual: Deploy the fix.}
 """
+REBUILD = ONLY_HOSTING.replace("only-hosting", "rebuild").replace("hosting.rollback", "hosting.redeploy")
+REBUILD_LIVE = REBUILD.replace("target.reference", "previous.reference") + "keeps_release: true"
 
 
 @pytest.fixture
@@ -180,6 +187,37 @@ def test_drill_blocks_nothing(scenario):
     assert check(run.environment).passes
 
 
+def poll(scenario):
+    host.clear_cache()
+    return poll_host_now(Environment.objects.get(pk=scenario.environment.pk))
+
+
+def run_rebuild(scenario, playbook):
+    Organisation.objects.update(requires_redeployment_approval=False)
+    scenario.outside.update_settings("vercel", build_seconds=1)
+    poll(scenario)
+    run = scenario.run(create_approved_run(scenario, playbook), seconds=300)
+    assert run.state == "succeeded"
+    return run
+
+
+def test_rollback_that_builds_its_target_blocks_new_releases(scenario):
+    run = run_rebuild(scenario, REBUILD)
+    assert poll(scenario).live not in (scenario.good, scenario.bad)
+    assert get_awaited(run.environment) == run.reference
+    assert check(run.environment, scenario.good.version).passes
+
+
+def test_rollback_at_the_host_blocks_after_a_run_that_rebuilt_the_live_release(scenario):
+    run = run_rebuild(scenario, REBUILD_LIVE)
+    assert get_awaited(poll(scenario)) is None
+
+    deploy_externally(scenario, scenario.good.version)
+
+    assert poll(scenario).live == scenario.good
+    assert get_awaited(run.environment)
+
+
 def test_plan_that_ships_the_fix_needs_no_further_approver_and_lifts_the_block(scenario, run):
     scenario.outside.run_action("vercel", "push", project="prj_portal", version="v3", deployment="dpl_fix")
     poll_host_now(run.environment)
@@ -195,7 +233,11 @@ def test_plan_that_ships_the_fix_needs_no_further_approver_and_lifts_the_block(s
     assert scenario.run(forward).state == "succeeded"
     assert check(run.environment).passes
 
+    worse = asdict(RunOutcome(OutcomeVerdict.WORSE, "Every page failed."))
+    Rollback.objects.filter(pk=forward.pk).update(stored_outcome=worse, is_being_assessed=True)
+    forward.refresh_from_db()
     record_went_live(run.environment, scenario.good, by=SYSTEM, pinned=True, rollback=forward)  # it is switched back
+    assess_due()
     assert [get_awaited(run.environment, version) for version in ("v3", "v9")] == [forward.reference] * 2
 
 

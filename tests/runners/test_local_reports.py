@@ -9,6 +9,7 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 
+from apps.accounts.models import Organisation
 from apps.deployments.models import SOURCE_HOST, Deployment, Environment, Pin
 from apps.incidents.impact.scope_changes import ImpactChange, move, set_impacts
 from apps.incidents.lifecycle import declare
@@ -207,6 +208,27 @@ def test_late_report_does_not_override_a_later_poll(shop):
     shop.report()
     assert shop.list_blocked() == ["v3"]
     assert shop.environment.live.version == "v4"
+
+
+@pytest.mark.parametrize(("polled", "awaited"), [("", ["v3"]), ("v2", ["v3"]), ("v4", [])])
+def test_report_blocks_new_releases_unless_a_later_one_is_live(shop, polled, awaited):
+    """The portal never saw v3, as when it was down during the release and its rollback."""
+    Organisation.objects.update(requires_redeployment_approval=False)
+    if polled:
+        set_live(shop.environment, shop.add_deployment(polled), since=timezone.now(), source=SOURCE_HOST)
+    shop.report()
+    environment = Environment.objects.get()
+    assert [block.version for block in environment.fix_blocks] == awaited
+    assert ("/fix/" in check_gate(environment, "v9")) is bool(awaited)
+    assert check_gate(environment, polled or "v2") == ""
+
+
+def test_report_does_not_restore_a_block_that_was_lifted_after_the_poll(shop):
+    target = shop.add_deployment("v2")
+    set_live(shop.environment, target, since=timezone.now(), source=SOURCE_HOST)
+    mark_rolled_back(shop.add_deployment("v3"), target, by="someone")
+    shop.report()
+    assert Environment.objects.get().fix_blocks == []
 
 
 def test_real_runner_replaces_the_release_that_the_portal_knew_as_live(portal_url, tmp_path, request):

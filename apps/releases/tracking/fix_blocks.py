@@ -113,7 +113,7 @@ def end_block_of_run(environment: Environment, run: Run) -> None:
 
 def _needs_fix(run: Run) -> bool:
     is_drill = run.is_unattended_drill or hasattr(run.incident, "drill")
-    outcome = run.outcome  # a slow switch can finish after the verdict
+    outcome = run.outcome if run.purpose.is_backward else None  # a slow switch can finish after the verdict
     has_not_helped = outcome is not None and (outcome.is_ineffective or outcome.is_worse)
     return not (is_drill or has_not_helped or run.purpose is RunPurpose.UNDO)
 

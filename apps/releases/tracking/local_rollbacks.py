@@ -39,7 +39,9 @@ def apply_local_rollback(environment: Environment, report: LocalRollbackReport, 
             Deployment.objects.filter(pk=replaced.pk, confirmed=False).update(confirmed=None)
             label = f"{report.user[:MAX_USER_LABEL_LENGTH]} on the server, as reported"
             mark_rolled_back(replaced, target, by=label)
-        if polled_live_release is None:  # otherwise the poll has started any block
+        # A poll that saw the switch has started the block, which may have been lifted since.
+        is_missed_by_poll = polled_live_release == target and not replaced.rolled_back_by  # as loaded, before the mark
+        if polled_live_release is None or is_missed_by_poll:
             start_fix_block(environment, replaced, target, incident_id=incident_id)
     is_superseded = polled_live_release not in (None, target)
     if not is_superseded:

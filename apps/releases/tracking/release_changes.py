@@ -181,7 +181,7 @@ def _update_rolled_back_marks(
         # That run is a rollback of `previous`, so the new deployment is its result.
         if not _ends_rollback(environment, previous, sighting.deployment, cause):
             mark_rolled_back_by_run(previous, sighting.deployment, building_run)
-            if _is_build_of_target(sighting.deployment, building_run):
+            if _restores_older_code(sighting.deployment, previous, building_run):
                 start_fix_block(environment, previous, sighting.deployment, building_run)
         return
     # A release that the provider still wants to run has not been rolled back, even if it has no traffic right now.
@@ -191,13 +191,12 @@ def _update_rolled_back_marks(
         _apply_external_change(environment, previous, sighting, cause.incident)
 
 
-def _is_build_of_target(build: Deployment, run: Run) -> bool:
+def _restores_older_code(build: Deployment, previous: Deployment, run: Run) -> bool:
     """Return False if the run only applied a restored variable, or built a new commit, which is its revert."""
-    if run.target_id == run.previous_id:
-        return False
-    if not build.commit or live_history.find_original(build):
+    if live_history.find_restored_deployment(build, previous):
         return True
-    return has_same_code(build, Deployment.objects.get(pk=run.target_id))
+    has_target = run.target_id != run.previous_id
+    return has_target and (not build.commit or has_same_code(build, Deployment.objects.get(pk=run.target_id)))
 
 
 def _ends_rollback(environment: Environment, previous: Deployment, build: Deployment, cause: ReleaseCause) -> bool:

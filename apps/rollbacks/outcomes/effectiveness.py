@@ -120,6 +120,7 @@ def _assess(run: Rollback) -> bool:
         _record_verdict(run, outcome)
     if outcome.is_worse:  # on every pass, because a switch that finishes late sets its marks after the verdict
         _unblock_skipped_releases(run)
+    if outcome.is_worse and run.purpose.is_backward:  # a fix that was switched back still awaits a better one
         end_block_of_run(run.environment, run)
     if outcome.assessed_after_seconds is None and not outcome.is_unknown:
         assert run.approved_at is not None
