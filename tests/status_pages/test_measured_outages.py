@@ -1,12 +1,13 @@
 """Measured outages on the public status page, their review, and the uptime that follows from them."""
 
-from datetime import timedelta
+from datetime import datetime, time, timedelta
 
 import pytest
 from django.template.loader import render_to_string
 from django.urls import reverse
 from django.utils import timezone
 
+from apps.accounts.models import get_organisation_time_zone
 from apps.approvals.models import Rule
 from apps.deployments.models import Environment
 from apps.detection.alarms.verdicts import set_verdict
@@ -23,6 +24,7 @@ from apps.status_pages.models import (
     MaintenanceComponent,
     Outage,
     OutageDecision,
+    PublicUpdateWaiver,
     StatusPage,
 )
 from apps.status_pages.status_page import outage_recording, public_page
@@ -33,6 +35,7 @@ from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.unannounced_incidents import mark_not_public
 from apps.timeline.models import Event
 from tests.communications.support.public import PAGE, amy, open_status_page
+from tests.db_triggers import triggers_disabled
 from tests.health.support.rounds import save_round
 from tests.incidents.factories import IncidentFactory
 
@@ -259,6 +262,35 @@ def test_false_positive_does_not_cover_a_worse_failure(site, ian):
     assert site.state == "major_outage"
 
 
+def test_false_positive_does_not_cover_a_worse_failure_after_a_gap(site, ian):
+    site.monitor(paths=["/", "/old"])
+    site.now -= timedelta(minutes=5)
+    site.check(dict.fromkeys(["/", "/old"], 500))
+    Outage.objects.update(worst_impact="partial_outage")  # as if both paths had failed only at times
+    review_outage(Outage.objects.get(), by=ian, decision=OutageDecision.FALSE_POSITIVE)
+    site.now += timedelta(minutes=4)
+    site.check(dict.fromkeys(["/", "/old"], 500))
+    assert site.state == "major_outage"
+
+
+def test_resolving_an_incident_that_is_not_public_does_not_disclose_its_outage(site, ian):
+    site.now -= timedelta(minutes=5)
+    incident = site.declare(severity="P1")
+    site.check(500)
+    mark_not_public(incident, by=ian, reason="Only staff use it")
+    with triggers_disabled(PublicUpdateWaiver._meta.db_table):
+        PublicUpdateWaiver.objects.update(created_at=site.now)
+    site.check(500, seconds=340)
+
+    lifecycle.resolve(incident, by=ian, anyway=True)
+    site.check(500, seconds=40)
+
+    assert (site.state, site.has_downtime) == ("unknown", False)
+    site.check(200)
+    site.check(500)
+    assert site.state == "major_outage"
+
+
 @pytest.mark.parametrize("decision", ["false_positive", "not_public"])
 def test_outage_follows_the_decision_about_its_incident(site, ian, decision):
     incident = site.declare(severity="P1")
@@ -332,6 +364,23 @@ def test_failing_days_withhold_the_uptime_until_they_are_reviewed(
     assert history.day_counts[state] >= 3
     assert history.monitored_days == (2 if decision == "not_public" else 5)
     assert REVIEW_PROMPT not in browser.get("/").text
+
+
+@pytest.mark.parametrize(
+    ("minutes", "is_continuous", "has_uptime"), [(10, True, False), (600, True, True), (10, False, True)]
+)
+def test_maintenance_explains_only_the_failures_that_fit_in_it(site, environment, minutes, is_continuous, has_uptime):
+    site.monitor(continuous=is_continuous)
+    summarise_day(environment, 3, failures=50)
+    organisation, day = environment.organisation, DailyCheckSummary.objects.get(failures=50).date
+    starts_at = datetime.combine(day, time(1), get_organisation_time_zone(organisation))
+    maintenance = Maintenance.objects.create(
+        organisation=organisation, starts_at=starts_at, ends_at=starts_at + timedelta(minutes=minutes)
+    )
+    MaintenanceComponent.objects.create(
+        organisation=organisation, maintenance=maintenance, component=Component.objects.get()
+    )
+    assert (site.history.uptime_percent is not None) is has_uptime
 
 
 def test_existing_public_page_is_asked_and_saving_the_form_decides_nothing(environment, browser_for, amy, ian):

@@ -112,18 +112,17 @@ def _record_outage(environment: Environment) -> None:
         disclosure=observation.disclosure,
     )
     # A decision outlasts a gap in the checks, unless a path has begun to fail since then.
-    if latest and not ongoing and conditions[-1].since <= latest.until:
+    if latest and not ongoing and conditions[-1].since <= latest.until and _is_same_outage(latest, observation):
         outage.decision = latest.decision
     _extend(outage, observation)
 
 
 def _is_same_outage(outage: Outage, observation: Observation) -> bool:
     """A false positive can last for days, as with a removed page, so it does not cover a worse failure."""
-    if WORST_FIRST.index(observation.impact) < WORST_FIRST.index(outage.worst_impact):
-        (reviewed,) = load_outages(Outage.objects.filter(pk=outage.pk))
-        if reviewed.decision == OutageDecision.FALSE_POSITIVE:
-            return False
-    return bool(outage.decision) or outage.disclosure == observation.disclosure
+    (reviewed,) = load_outages(Outage.objects.filter(pk=outage.pk))
+    if reviewed.decision == OutageDecision.FALSE_POSITIVE:
+        return WORST_FIRST.index(observation.impact) >= WORST_FIRST.index(outage.worst_impact)
+    return bool(reviewed.decision) or outage.disclosure == observation.disclosure
 
 
 def _extend(outage: Outage, observation: Observation) -> None:

@@ -42,6 +42,7 @@ NO_DATA = "no_data"
 MEASURED_STATES = (*OUTAGE_STATES, "degraded")
 IS_FAILING_DAY = Q(failures__gt=F("requests") * F("error_threshold_percent") / 100.0)
 MIN_FAILURES_TODAY = 30  # early in a day, a few stray errors exceed any threshold
+MIN_COVERED_SHARE = 0.5  # of a day's failures, because an incident's times are estimates
 
 
 @dataclass(frozen=True)
@@ -77,6 +78,7 @@ class ComponentRecord:
     checked_dates: set[date] = field(default_factory=set)
     failing_dates: set[date] = field(default_factory=set)  # above the error threshold
     totals: dict[date, DailyTotal] = field(default_factory=dict)  # of the days that had failures
+    is_continuous: bool = True  # otherwise checks run only around releases and incidents
 
     def get_failure_share(self, day: date) -> float:
         total = self.totals.get(day)
@@ -88,10 +90,15 @@ class ComponentRecord:
 
     @cached_property
     def unrecorded_days(self) -> list[Day]:
-        """The failing days on which there was no outage, published incident or maintenance."""
-        periods: list[Disruption | Outage] = [*self.published, *(row.outage for row in self.measured)]
-        failing = [day for day in self.days if day.date in self.failing_dates]
-        return [day for day in failing if not any(_overlaps(period, day) for period in periods)]
+        """The failing days that no outage, published incident or maintenance accounts for."""
+        return [day for day in self.days if day.date in self.failing_dates and not self._is_recorded(day)]
+
+    def _is_recorded(self, day: Day) -> bool:
+        if any(_overlaps(row.outage, day) for row in self.measured):
+            return True
+        # Only continuous checks tell from the error rate how long the failures must have lasted.
+        share = self.get_failure_share(day.date) if self.is_continuous else 0
+        return sum_duration(self.published, day.since, day.until) > (day.until - day.since) * share * MIN_COVERED_SHARE
 
     @cached_property
     def day_decisions(self) -> dict[date, str]:
@@ -272,7 +279,7 @@ def _add_summaries(records: dict[UUID, ComponentRecord], days: Sequence[Day]) ->
     has_failures = Q(failures__gt=0)
     rows = (
         DailyCheckSummary.objects.filter(environment__in=list(records), date__gte=days[0].date)
-        .values_list("environment")
+        .values_list("environment", "environment__probe_settings__continuous")
         .annotate(
             checked_dates=ArrayAgg("date"),
             failing_dates=ArrayAgg("date", filter=IS_FAILING_DAY, default=[]),
@@ -281,8 +288,9 @@ def _add_summaries(records: dict[UUID, ComponentRecord], days: Sequence[Day]) ->
             failure_counts=ArrayAgg("failures", filter=has_failures, order_by="date", default=[]),
         )
     )
-    for environment_id, checked_dates, failing_dates, dates, request_counts, failure_counts in rows:
+    for environment_id, is_continuous, checked_dates, failing_dates, dates, request_counts, failure_counts in rows:
         record = records[environment_id]
+        record.is_continuous = is_continuous is not False
         record.checked_dates, record.failing_dates = set(checked_dates), set(failing_dates)
         record.totals = {total.day: total for total in map(DailyTotal, dates, request_counts, failure_counts)}
 
