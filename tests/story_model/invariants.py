@@ -12,6 +12,7 @@ from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
+from apps.status_pages.models import Outage
 from apps.status_pages.status_page.public_page import build_page
 from apps.status_pages.status_page.stakeholder_home import build_home
 from apps.timeline.models import Event
@@ -218,7 +219,8 @@ def check_status_pages(world: World) -> None:
     (component,) = build_page(world.portal.status_page).components
     public_state = component.state
     if all(incident.externally_visible for incident in incidents):
-        assert public_state == state, f"The public page is {public_state}, but stakeholders read {state}."
+        is_dismissed = Outage.objects.filter(is_ongoing=True).exclude(decision__in=["", "confirmed"]).exists()
+        assert is_dismissed or public_state == state, f"The public page is {public_state}, not {state}."
     elif not any(incident.externally_visible for incident in incidents):
         is_measured = component.outage_since is not None
         assert is_measured or public_state in ("unknown", "working"), f"The public page discloses {public_state}."
@@ -227,6 +229,21 @@ def check_status_pages(world: World) -> None:
         assert has_failed, "The service is recovering, but nothing has failed."
         is_down = all(past.error_percent == 100 for past in model.list_states(model.now - MAX_UNTOLD_ERRORS_SECONDS))
         assert not is_down or model.settled_seconds < MAX_UNTOLD_ERRORS_SECONDS, "An outage is shown as recovering."
+
+
+@invariant
+def check_outage_reviews(world: World) -> None:
+    """A decision about an outage stands, and the public page shows no outage that was dismissed."""
+    decisions = world.model.outage_decisions
+    if not decisions:
+        return
+    (component,) = build_page(world.portal.status_page).components
+    outages = {outage["id"]: outage for outage in world.portal.get("/status-page/outages")["items"]}
+    for outage_id, decision in decisions.items():
+        outage = outages[outage_id]
+        assert (outage["decision"], outage["published"]) == (decision, decision == "confirmed"), outage
+        if outage["until"] is None and not outage["published"]:
+            assert component.outage_since is None, f"The public page shows {outage}."
 
 
 @invariant
@@ -274,7 +291,7 @@ def check_outcomes(world: World) -> None:
 def check_gate(world: World) -> None:
     """The gate refuses a release whose rollback helped, and passes a new one unless it is frozen or awaits a fix.
 
-    It awaits one after a rollback that helped, and never once the latest release is live.
+    It awaits one after a rollback that helped, and never once it is named or the latest release is live.
     """
     model = world.model
     if world.state.active_runs or not (model.switches or model.freeze_ids):
@@ -285,10 +302,10 @@ def check_gate(world: World) -> None:
     for switch in model.switches[-1:]:
         is_settled = model.now - max(model.live_since, model.disrupted_at) >= STABLE_SECONDS
         is_latest_change = model.live == switch.target and model.live_since <= switch.at
-        if is_settled and model.live == model.releases[-1]:
+        if switch == model.fixed_switch or (is_settled and model.live == model.releases[-1]):
             assert not answer["awaits_fix_for"], f"After {switch}, the gate's answer for a fix is {answer}."
         if switch.target.number < switch.previous.number and _get_true_outcome(model, switch) == "better":
-            if is_settled and is_latest_change:
+            if is_settled and is_latest_change and switch != model.fixed_switch:
                 assert answer["awaits_fix_for"], f"After {switch}, the gate's answer for a fix is {answer}."
             answer = world.portal.get("/gate", version=switch.previous.version, **PRODUCTION)
             assert not answer["pass"], f"The gate passes {switch.previous.version}, which was rolled back."

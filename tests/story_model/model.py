@@ -99,6 +99,8 @@ class Model:
     playbook: str = ""  # the monitor's, if there is one
     is_pre_approved: bool = False
     freeze_ids: dict[str, str] = field(default_factory=dict)  # by what they stop
+    fixed_switch: Switch | None = None  # the latest one whose fix someone named
+    outage_decisions: dict[str, str] = field(default_factory=dict)  # by outage ID
 
     # The failing release that the portal promised to roll back. An operation that changes the premise clears it.
     promised_rollback: Release | None = None

@@ -21,8 +21,9 @@ from apps.releases.tracking import host, poll_host_now
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
+from apps.status_pages.models import Outage
 from tests.story_model.model import DatabaseOutage, Migration, Release
-from tests.story_model.portal import INTERNAL_NOTE, PRODUCTION, get_production, is_proposed_by_portal
+from tests.story_model.portal import ENVIRONMENT_PATH, INTERNAL_NOTE, PRODUCTION, get_production, is_proposed_by_portal
 from tests.story_model.server import SECOND_PUBLIC_URL
 from tests.story_model.views import NO_TARGET
 from tests.story_model.worker import EventFault
@@ -390,6 +391,34 @@ class ResolveIncident(Operation):
 
     def apply(self, world):
         world.portal.post(f"/incidents/{world.portal.find_open_incident().pk}/resolution", anyway=True)
+
+
+@dataclass(frozen=True, kw_only=True)
+class NameFix(Operation):
+    def get_weight(self, world):
+        return 3 if get_production().fix_blocks and not world.state.active_runs else 0
+
+    def apply(self, world):
+        reference = world.portal.get("/gate", version="v2.0.0", **PRODUCTION)["awaits_fix_for"]
+        assert world.portal.post(f"{ENVIRONMENT_PATH}/fixes", rollback=reference)["lifted"]
+        world.model.fixed_switch = world.model.switches[-1]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReviewOutage(Operation):
+    """Decide about the latest measured outage."""
+
+    decision: str = "confirmed"
+
+    choices: ClassVar = {"decision": ("confirmed", "false_positive", "not_public")}
+
+    def get_weight(self, world):
+        return 2 if Outage.objects.exists() else 0
+
+    def apply(self, world):
+        outage_id = world.portal.get("/status-page/outages")["items"][0]["id"]
+        world.portal.put(f"/status-page/outages/{outage_id}/review", decision=self.decision)
+        world.model.outage_decisions[outage_id] = self.decision
 
 
 @dataclass(frozen=True, kw_only=True)

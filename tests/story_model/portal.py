@@ -128,6 +128,9 @@ class Portal:
     def patch(self, path: str, **body: Any) -> Any:
         return _parse(self.owner_client.patch(f"/api/v1{path}", body, content_type="application/json"))
 
+    def put(self, path: str, **body: Any) -> Any:
+        return _parse(self.owner_client.put(f"/api/v1{path}", body, content_type="application/json"))
+
     def set_paths(self, paths: list[str]) -> None:
         self.patch(ENVIRONMENT_PATH, monitoring={"paths": paths})
 
@@ -247,4 +250,4 @@ def _parse_page(response: Any) -> Element:
 def _parse(response: Any) -> Any:
     if response.status_code >= 300:
         raise RefusalError(f"{response.request['PATH_INFO']}: {response.text}")
-    return response.json()
+    return response.json() if response.content else None

@@ -17,9 +17,11 @@ from tests.story_model.operations import (
     Deploy,
     DeployWithClockAhead,
     EditPaths,
+    NameFix,
     PreApprove,
     Propose,
     RepairDatabase,
+    ReviewOutage,
     RunSmokeTest,
     StayHealthy,
     Undo,
@@ -98,6 +100,10 @@ REGRESSIONS = {
     "clock corrected between a faulty release and its rollback": (
         Start(1),
         [PreApprove(), DeployWithClockAhead(wrong_seconds=15, error_percent=100, wait_seconds=195)],
+    ),
+    "named fix, then an outage that is not public": (
+        Start(2, has_open_incident=True),
+        [NameFix(), BreakDatabase(wait_seconds=135), ReviewOutage(decision="not_public", wait_seconds=60)],
     ),
     "database outage": (Start(1), [BreakDatabase(wait_seconds=120), RepairDatabase(), StayHealthy()]),
     "upgrade during a database outage": (Start(1), [BreakDatabase(wait_seconds=120), UpgradePortal(wait_seconds=120)]),
