@@ -224,9 +224,9 @@ def test_report_blocks_new_releases_unless_a_later_one_is_live(shop, polled, awa
 
 
 def test_report_does_not_restore_a_block_that_was_lifted_after_the_poll(shop):
-    target = shop.add_deployment("v2")
+    target, replaced = shop.add_deployment("v2"), shop.add_deployment("v3")
     set_live(shop.environment, target, since=timezone.now(), source=SOURCE_HOST)
-    mark_rolled_back(shop.add_deployment("v3"), target, by="someone")
+    mark_rolled_back(replaced, target, by="someone")
     shop.report()
     assert Environment.objects.get().fix_blocks == []
 
