@@ -115,6 +115,7 @@ SUBJECT_REVIEW_KINDS = (
     approval_events.VOTE_WITHDRAWN,
     deployment_events.ENVIRONMENT_ARCHIVED,
     deployment_events.ENVIRONMENT_CHANGED,
+    deployment_events.LEARNED_PAGE_REMOVED,  # it would be requested again
     deployment_events.MARKED_UNFIT,
     deployment_events.SERVICE_ARCHIVED,
     deployment_events.SERVICE_CHANGED,
