@@ -271,5 +271,5 @@ def test_declaration_changes_no_status_page_until_a_person_acts(rae, assistant, 
 
 
 def test_every_tool_is_documented():
-    reference = (DOCS / "reference" / "mcp.md").read_text()
+    reference = (DOCS / "configure" / "connect-an-assistant.md").read_text()
     assert [name for name in TOOLS if f"`{name}`" not in reference] == []

@@ -23,7 +23,7 @@ __all__ = ["scenario"]
 
 JSON = "application/json"
 SCHEMA = api.get_openapi_schema()
-PAGES = ("reference/api-example.md", "reference/api.md", "reference/api-playbooks.md")
+PAGES = ("reference/api-example.md", "reference/api.md")
 REFERENCE = "\n".join(read_document(page) for page in PAGES)
 BLOCKS = re.findall(r"```sh\n(.*?)```", REFERENCE, re.DOTALL)
 FILES = {"@ROLLBACK.md": SEEDS["shell-scripts"].read_text()}

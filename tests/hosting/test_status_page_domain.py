@@ -38,7 +38,7 @@ PRIVATE_PATHS = ("/accounts/login/", "/api/v1/incidents", "/readyz", "/metrics",
 def page(request, settings, tmp_path, organisation, incident):
     """A browser page on the status domain. The portal's own host is unreachable."""
     configure_proxy, language = request.param
-    site = read_documented_config(language, "configure/status-page-domain.md")
+    site = read_documented_config(language, "configure/status-page.md")
     site = site.replace("status.example.com", "portal.example.com").replace("/status/acme/", PAGE)
     site = site.replace("$host;", "$host:$server_port;")  # the CSRF check needs the port, which is not 443 here
     with open_proxied_page(settings, tmp_path, configure_proxy, site=site) as page:

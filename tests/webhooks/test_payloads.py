@@ -170,5 +170,5 @@ def test_readiness_change(subscribe, ada, environment):
 
 
 def test_reference_lists_every_event():
-    reference = (DOCS / "reference/event-webhooks.md").read_text()
+    reference = (DOCS / "configure/event-webhooks.md").read_text()
     assert [name for name in EVENT_NAMES if f"`{name}`" not in reference] == []
