@@ -3,7 +3,6 @@
 import importlib
 import re
 import sys
-from datetime import timedelta
 
 import pytest
 from django.test import Client
@@ -65,10 +64,8 @@ def declare(person, environment):
 
 
 def has_uptime_gap(environment):
-    now = timezone.now()
-    return bool(
-        uptime._get_incident_disruptions([environment.pk], [uptime.Day(now.date(), now - timedelta(days=1), now)], ())
-    )
+    records = uptime.load_public_records(environment.organisation, [environment.pk], timezone.now())
+    return bool(records[environment.pk].disruptions)
 
 
 def test_refused_requests_and_settings_page_do_not_load_the_sdk(rae, assistant, monkeypatch):

@@ -31,29 +31,14 @@ from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.client.support.command_line import run_cli
 from tests.databases.compose_host import PLAYBOOK, connect_host, create_team, get_run, team, unconnected_team
+from tests.databases.restore_requests import NAMED_RESTORE, NEW_DATA, get_error_code, get_page, list_actions
 from tests.deployments.factories import EnvironmentFactory
 from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["run_cli", "team", "unconnected_team"]
 
 OLD_DATA = {"orders": ["before"], "sessions": []}
-NEW_DATA = {"orders": ["before", "after"]}
-NAMED_RESTORE = """
-version: 1
-slug: named
-name: Named restore
-approvals: {all_of: [technical-lead]}
-inputs: {point: {kind: text, title: Point, default: p1}}
-steps:
-  - {name: Go back, use: hosting.restore_release, with: {deployment: "{target.reference}", point: "{inputs.point}"}}
-"""
 FORWARD = PLAYBOOK.replace("only-hosting", "forward\nkind: forward").replace("hosting.rollback", "hosting.promote")
-
-
-def get_page(person, url, **query):
-    response = sign_in(person, force=True).get(url, query)
-    assert response.status_code == 200
-    return response.text
 
 
 def get_form(team, version, **query):
@@ -63,10 +48,6 @@ def get_form(team, version, **query):
 
 def list_losses(run):
     return data_loss.get_losses(data_loss.prefetch_loss_data(Rollback.objects.filter(pk=run.pk)).get())
-
-
-def list_actions(run):
-    return [step["action"] for step in load_plan(run)["steps"]]
 
 
 def fail_restore(team, failure):
@@ -93,11 +74,6 @@ def roll_back_and_make_worse(team):
     outcome = RunOutcome(OutcomeVerdict.WORSE, "Every page failed.")
     Rollback.objects.filter(pk=run.pk).update(stored_outcome=asdict(outcome), is_being_assessed=True)
     return run
-
-
-def get_error_code(response):
-    assert response.status_code >= 400
-    return response.json()["code"]
 
 
 @pytest.mark.core

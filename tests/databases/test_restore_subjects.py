@@ -8,8 +8,15 @@ from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.proposals.undo import withdraw_obsolete_undos
 from tests.accounts.factories import PersonFactory
 from tests.databases.compose_host import get_run, team, unconnected_team
-from tests.databases.test_restore_points import NAMED_RESTORE, NEW_DATA, get_error_code, get_page, list_actions
-from tests.databases.test_service_starts import StartingHost, request
+from tests.databases.restore_requests import (
+    NAMED_RESTORE,
+    NEW_DATA,
+    StartingHost,
+    get_error_code,
+    get_page,
+    list_actions,
+    request,
+)
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import make_api_client

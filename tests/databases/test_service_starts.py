@@ -1,6 +1,5 @@
 """Starting and restarting a Compose project's containers: who is offered it, what the plan says, and refusals."""
 
-from dataclasses import asdict, dataclass, field, replace
 from html import unescape
 
 import pytest
@@ -18,45 +17,16 @@ from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.available_playbooks import list_available
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.switches import predict_automatic_refusal
-from rollback_portal.runner.protocol import JobResult, JobStatus
-from rollback_portal.runner.recovery_protocol import ALLOW_RESTART_COMMAND, RestartableService
+from rollback_portal.runner.recovery_protocol import ALLOW_RESTART_COMMAND
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass
-from tests.databases.compose_host import ComposeHost, connect_host, create_team, get_run, team, unconnected_team
+from tests.databases.compose_host import connect_host, create_team, get_run, team, unconnected_team
+from tests.databases.restore_requests import BUSY, StartingHost, request
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import sign_in
 
 __all__ = ["team", "unconnected_team"]
-
-BUSY = "Another job is still changing [compose.shop] on the runner."
-
-
-@dataclass
-class StartingHost(ComposeHost):
-    allows_restart: bool = True
-    is_switching: bool = False
-    is_unhealthy: bool = False
-    stopped: set[str] = field(default_factory=set)
-
-    def run(self, job, attempt=None):
-        if "service" in job.arguments:
-            if self.is_switching:
-                return JobResult(JobStatus.REJECTED, BUSY)
-            assert attempt.permit()
-            self.changes.append((job.operation, job.arguments["service"]))
-            self.stopped.discard(job.arguments["service"])
-            return JobResult(JobStatus.FINISHED, "Done.", exit_code=int(self.is_unhealthy), data={"changed": True})
-        result = super().run(job, attempt)
-        if job.operation != "status":
-            return result
-        problem = "has exited" if "db" in self.stopped else "is unhealthy" if self.is_unhealthy else ""
-        data = {"is_switching": self.is_switching, "dependencies": [{"name": "db", "problem": problem}]}
-        if self.allows_restart:
-            roles = {"web": "application", "db": "data_store"}
-            services = [RestartableService(name, role, name not in self.stopped) for name, role in roles.items()]
-            data["restartable_services"] = list(map(asdict, services))
-        return replace(result, data={**result.data, **data})
 
 
 def stop(team, *services, **options):
@@ -66,11 +36,6 @@ def stop(team, *services, **options):
     team.host.stopped = set(services)
     team.sync()
     team.declare()
-
-
-def request(team, verb, service, person=None, **fields):
-    body = {"playbook": f"{verb}-service", "inputs": {"service": service}, **fields}
-    return team.post(f"/incidents/{team.incident.pk}/rollbacks", person, **body)
 
 
 def get_page(person, url):

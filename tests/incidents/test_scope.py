@@ -131,10 +131,9 @@ def test_status_page_shows_one_incident_with_an_impact_for_each_component(enviro
     record_probe_round(billing, 0)
     assert list_states() == ["partial_outage", "working"]
     later = timezone.now() + timedelta(hours=5)
-    days = [uptime.Day(later.date(), incident.started_at, later)]
-    disruptions = uptime._get_incident_disruptions([environment.pk, billing.pk], days, ())
-    assert [(entry.state, entry.until == later) for entry in disruptions[billing.pk]] == [("major_outage", False)]
-    assert disruptions[environment.pk][0].until == later
+    records = uptime.load_public_records(environment.organisation, [environment.pk, billing.pk], later)
+    assert [(entry.state, entry.until == later) for entry in records[billing.pk].published] == [("major_outage", False)]
+    assert records[environment.pk].published[0].until == later
 
 
 def test_status_page_does_not_name_an_unlisted_primary(environment, billing, incident) -> None:
