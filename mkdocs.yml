@@ -63,34 +63,29 @@ nav:
       - administer/install.md
       - start/own-server.md
       - respond/roll-back.md
-      - Look first:
-          - start/demo.md
-          - start/tutorial.md
-          - start/concepts.md
-          - reference/unsupported.md
+      - start/tour.md
+      - reference/support.md
   - Respond:
-      - respond/acknowledge-a-page.md
-      - respond/declare-an-incident.md
-      - respond/post-an-update.md
-      - respond/follow-an-incident.md
-      - respond/slack.md
-      - respond/false-alarm.md
-      - respond/approve.md
-      - respond/break-glass.md
-      - respond/stopped-rollback.md
-      - respond/undo-a-rollback.md
-      - respond/read-container-logs.md
-      - respond/freeze.md
-      - respond/deploy-the-fix.md
-      - respond/other-fixes.md
-      - respond/coordinated-rollback.md
-      - respond/roll-back-a-migration.md
-      - respond/restore-a-point.md
-      - respond/portal-outage.md
-      - respond/resolve-an-incident.md
-      - respond/correct-an-incident.md
-      - respond/post-mortems.md
-      - respond/monthly-report.md
+      - Rollbacks:
+          - respond/approve.md
+          - respond/break-glass.md
+          - respond/roll-back-a-migration.md
+          - respond/restore-a-point.md
+          - respond/coordinated-rollback.md
+          - respond/other-fixes.md
+          - respond/read-container-logs.md
+          - respond/freeze.md
+          - respond/portal-outage.md
+      - After a rollback:
+          - respond/stopped-rollback.md
+          - respond/undo-a-rollback.md
+          - respond/deploy-the-fix.md
+      - Incidents:
+          - respond/incidents.md
+          - respond/slack.md
+          - respond/post-an-update.md
+          - respond/post-mortems.md
+          - respond/monthly-report.md
   - Configure:
       - Services:
           - configure/connect-a-provider.md
@@ -102,84 +97,59 @@ nav:
           - configure/approval-rules.md
       - Releases:
           - configure/synthetic-checks.md
+          - configure/readiness.md
+          - configure/deploy-gate.md
           - configure/verify-releases.md
           - configure/smoke-tests.md
-          - configure/deploy-gate.md
-          - configure/data-loss.md
-          - configure/schedule-freezes.md
-          - configure/readiness.md
-          - configure/target-trials.md
+          - configure/schema-and-data-loss.md
           - configure/unattended-drills.md
+          - configure/automatic-rollbacks.md
+          - configure/schedule-freezes.md
       - Playbooks:
-          - configure/suggested-playbooks.md
           - configure/write-a-playbook.md
           - configure/templates-and-checklists.md
           - configure/import-a-runbook.md
           - configure/playbooks-in-git.md
-          - configure/automatic-rollbacks.md
       - Alerts and messages:
-          - configure/alerts.md
-          - configure/on-call.md
-          - configure/paging.md
-          - configure/ntfy-and-pushover.md
           - configure/notifications.md
+          - configure/paging.md
+          - configure/alerts.md
           - configure/status-page.md
-          - configure/status-page-domain.md
           - configure/event-webhooks.md
           - configure/connect-an-assistant.md
   - Administer:
-      - Installation options:
-          - administer/sizing.md
+      - Install:
           - administer/reverse-proxy.md
           - administer/docker-compose.md
           - administer/kubernetes.md
           - administer/multiple-machines.md
           - administer/uninstall.md
       - Operate:
-          - administer/troubleshooting.md
-          - administer/monitoring.md
           - administer/backup-and-restore.md
+          - administer/monitoring.md
           - administer/upgrade.md
+          - administer/troubleshooting.md
           - administer/move-the-portal.md
           - administer/tokens.md
-          - administer/rotate-keys.md
-          - administer/export-evidence.md
-          - administer/verify-the-audit-log.md
+          - administer/audit-log.md
       - Users:
           - administer/manage-users.md
           - administer/account-recovery.md
           - administer/single-sign-on.md
-          - administer/scim.md
           - administer/import-data.md
-          - administer/organisations.md
-  - Behaviour:
-      - Incidents and rollbacks:
-          - behaviour/incidents.md
-          - behaviour/rollbacks.md
-          - behaviour/approval-rules.md
-          - behaviour/playbooks.md
-          - behaviour/metrics.md
-          - behaviour/search.md
-      - Releases:
-          - behaviour/releases.md
-          - behaviour/health.md
-          - behaviour/response.md
-          - behaviour/readiness.md
-          - behaviour/deploy-gate.md
-          - behaviour/schema-changes.md
-      - Integrations:
-          - behaviour/connections.md
-          - behaviour/runners.md
-          - behaviour/alert-handling.md
-          - behaviour/notifications.md
-          - behaviour/status-page.md
-      - Administration:
-          - behaviour/installation.md
-          - behaviour/data-directory.md
-          - behaviour/users.md
-          - behaviour/imports.md
-          - behaviour/audit-log.md
   - Reference:
+      - Rollbacks:
+          - reference/rollbacks.md
+          - reference/approval-rules.md
+          - reference/failure-response.md
+          - reference/automatic-rollback-conditions.md
+          - reference/schema-changes.md
+          - reference/runners.md
+      - Releases:
+          - reference/releases.md
+          - reference/health.md
+          - reference/deploy-gate.md
+          - reference/status-page.md
       - Playbooks:
           - reference/playbooks.md
           - reference/playbook-steps.md
@@ -191,11 +161,8 @@ nav:
           - reference/api.md
           - reference/api-example.md
           - reference/api-operations.md
-          - reference/api-playbooks.md
           - reference/webhooks.md
-          - reference/event-webhooks.md
           - reference/events.md
-          - reference/mcp.md
       - Commands and settings:
           - reference/cli.md
           - reference/commands.md
@@ -203,6 +170,7 @@ nav:
           - reference/prometheus-metrics.md
       - The product:
           - reference/providers.md
+          - reference/roles.md
           - reference/glossary.md
           - reference/security.md
           - security.md
