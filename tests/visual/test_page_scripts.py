@@ -158,6 +158,7 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
     shared_context = {
         "incident": Incident.objects.get(pk=ids["incident"]),
         "organisation": tenant.organisation,
+        "title": "Checkout failed",
         "parts": parse_document("## Summary\n\n```\nSELECT 1\n```"),
     }
     shared = render_to_string("postmortems/shared.html", shared_context)

@@ -93,7 +93,7 @@ SCRIPTS = (
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.
 ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ reportError(error); }}\n"
-SCRIPT_COMMENT_RE = re.compile(r"^ *//.*\n", re.MULTILINE)
+SCRIPT_COMMENT_OR_INDENT_RE = re.compile(r"^ *//.*\n|^ +", re.MULTILINE)
 CSS_COMMENT_OR_INDENT_RE = re.compile(r"^ */\*[^*]*\*/\n|^ +", re.MULTILINE)
 
 
@@ -125,7 +125,7 @@ JS_BUNDLE = Bundle(
     "js/all.js",
     "text/javascript; charset=utf-8",
     [*(f"vendor/{name}.js" for name in VENDOR_SCRIPTS), *(f"js/{name}.js" for name in SCRIPTS)],
-    SCRIPT_COMMENT_RE,
+    SCRIPT_COMMENT_OR_INDENT_RE,
     ISOLATED_SCRIPT_TEMPLATE,
 )
 BUNDLES = {f"/static/{bundle.name}": bundle for bundle in (CSS_BUNDLE, JS_BUNDLE)}  # by path, without BASE_PATH
