@@ -33,7 +33,9 @@ ACTION_RE = re.compile(
 VERB_RE = re.compile(
     r"\b(?:add|archive|ban|block|buy|claim|close|create|del|drop|empty|end|erase|exit|follow|install|kill|leave|like"
     r"|lock|mark|order|out|pay|quit|redirect|run|save|send|set|star|start|stop|trash|unlock|update|vote|wipe"
-    r"|cerrar|salir|sair|esci|baja)\b"
+    r"|cerrar|salir|sair|esci|baja"
+    r"|demo|guest|sandbox|trial|try"  # often creates an account or sample data, and signs in
+    r"|currency|lang|language|locale|setlang|theme)\b"  # stores a preference
 )
 SIGN_IN_RE = re.compile(r"\b(?:(?:log|sign) ?(?:in|on)|sessions? new|anmelden|connexion|iniciar sesion|inloggen)\b")
 ACTION_ATTRIBUTE_RE = re.compile(r"^(?:data-)?(?:hx-|up-|phx-|wire:)|method|confirm|click|^(?:data-remote|download)$")

@@ -40,6 +40,7 @@ def test_ordinary_link_is_kept(markup, path):
     [
         *("/logout", "/user/signOut", "/accounts/log-out/", "/%6Cogout", "/posts/1/delete", "/unsubscribe"),
         *("/cart/add/1", "/abmelden", "/d%C3%A9connexion", "/index.php?page=logout", "/?action=purge"),
+        *("/demo", "/demo/", "/guest_login", "/free-trial", "/lang/de", "/locale/fr", "/i18n/setlang/", "/theme/dark"),
         *("/news?token=abc", "/?add-to-cart=7", "/s/9f8e7d6c5b4a39281706f5e4", "/a;jsessionid=1", "/report.pdf"),
         *("https://other.example/", "//other.example/a", "http://shop.example/a", "https://www.shop.example/a"),
         *("https://shop.example:8443/a", "https://me:pw@shop.example/a", "/a/%2e%2e/b", "/cdn-cgi/l/x", "/a%0Ab"),
@@ -58,6 +59,7 @@ def test_url_that_may_act_or_is_elsewhere_is_skipped(href):
         *(f'<a href="/a" {attribute}>More</a>' for attribute in ('onclick="go()"', 'data-confirm="Sure?"', "download")),
         '<a href="/a"><b>Sign</b> out</a>',
         '<a href="/a">Add to basket</a>',
+        '<a href="/a">Try out the demo</a>',
         '<a href="/a"><img alt="Delete"></a>',
         '<a href="/a" aria-label="Log out"></a>',
         '<a href="/a">More</a><meta name="ROBOTS" content="noindex, nofollow">',
