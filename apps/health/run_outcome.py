@@ -6,7 +6,7 @@ runs, where `prefix` is the path to them, such as "rollbacks__". Its negation in
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from http import HTTPStatus
@@ -170,6 +170,15 @@ class RegressionChange:
         return f"Errors {location}: {format_percent(self.before)} → {format_percent(self.after)}."
 
 
+def _describe_rate_change(paths: Sequence[PathOutcome]) -> str:
+    """Return the mean error rate before and after, or "" if no path failed or one was not measured."""
+    readings = [reading for row in paths for reading in (row.before, row.after)]
+    if not all(row.is_passing or row.is_failing for row in readings) or not any(row.is_failing for row in readings):
+        return ""
+    before = format_percent(mean(row.before.impact_percent for row in paths))
+    return f"{before} → {format_percent(mean(row.after.impact_percent for row in paths))}"
+
+
 @dataclass(frozen=True)
 class RunOutcome:
     """What was measured `assessed_after_seconds` after the run's approval. The conditions say what became of it.
@@ -210,13 +219,13 @@ class RunOutcome:
     def figures(self) -> str:
         """Each figure that was at fault, before and after the run. The error rate needs every path at both times."""
         sentences = [row.describe() for row in self.regressions]
-        paths = [row for row in self.paths if row.path] or self.paths
-        readings = [reading for row in paths for reading in (row.before, row.after)]
-        if all(row.is_passing or row.is_failing for row in readings) and any(row.is_failing for row in readings):
-            before = format_percent(mean(row.before.impact_percent for row in paths))
-            after = format_percent(mean(row.after.impact_percent for row in paths))
-            sentences.insert(0, f"Errors: {before} → {after}.")
-        return " ".join(sentences)
+        # Learned pages are listed only if they failed, so a mean over them would be no rate of the site.
+        learned = [row for row in self.paths if row.before.is_learned or row.after.is_learned]
+        monitored = [row for row in self.paths if row not in learned]
+        groups = {"Errors": [row for row in monitored if row.path] or monitored}
+        groups |= {f"Errors on {row.path}": [row] for row in learned}
+        rates = [f"{label}: {change}." for label, paths in groups.items() if (change := _describe_rate_change(paths))]
+        return " ".join([*rates, *sentences])
 
     @property
     def has_remaining_fault(self) -> bool:

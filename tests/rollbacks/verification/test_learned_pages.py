@@ -73,3 +73,13 @@ def test_page_that_last_worked_long_ago_does_not_blame_the_rollback(run, shop):
     check_twice(run)
     outcome = assess_at(run, 400).outcome
     assert (outcome.verdict, outcome.failing_after) == ("better", ["/login"])
+
+
+@pytest.mark.parametrize(
+    ("home_status", "figures"),
+    [(200, "Errors on /login: 100% → 0%."), (500, "Errors: 100% → 0%. Errors on /login: 100% → 0%.")],
+)
+def test_page_has_its_own_figure_and_is_left_out_of_the_error_rate(run, home_status, figures):
+    store_history(run, 500, home_status=home_status)
+    check_twice(run)
+    assert assess_at(run, 400).outcome.figures == figures
