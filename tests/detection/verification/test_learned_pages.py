@@ -242,3 +242,9 @@ def test_administrator_removes_and_adopts_pages(team, shop):
     assert client.post(adopt_url, follow=True).status_code == 200
     assert (list_paths(team), team.environment.monitoring.paths) == ([], ("/", "/login"))
     assert client.post(adopt_url).status_code == 409
+
+
+def test_page_does_not_claim_a_search_without_a_public_url(team):
+    team.configure(public_url="")
+    url = reverse("releases:learned_pages", args=[team.environment.service.slug, team.environment.name])
+    assert "has no public URL" in sign_in(team.admin).get(url).text
