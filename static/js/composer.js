@@ -67,7 +67,10 @@ if (document.querySelector("[data-composer]")) {
   });
   document.addEventListener("portal:composer-saved", discard);
   document.addEventListener("htmx:finally:request", ({ detail: { ctx } }) => {
-    if (getForm() !== syncedForm) sync();
+    if (getForm() !== syncedForm) {
+      sync();
+      find("[role=alert]")?.scrollIntoView({ block: "center" }); // replacing the form can move the page
+    }
     const count = find("[data-recipient-count]")?.textContent ?? "", counter = find("#composer-recipients");
     if (counter.textContent !== count) counter.textContent = count;
     // Errors from outside the view, such as a timeout, are shown at the top of the page.

@@ -54,3 +54,19 @@ def test_typed_text_survives_templates_navigation_and_errors(settings, scenario)
     update = scenario.incident.updates.get()
     assert (update.audience, update.text) == ("stakeholder", "Links fail for agencies.")
     assert update.next_update_at
+
+
+def test_offer_to_resolve_is_in_view_on_a_phone(settings, scenario):
+    url = scenario.incident.get_absolute_url()
+    with localhost_site(settings) as base_url, shared_browser() as browser:
+        page = browser.new_page(base_url=base_url, viewport=PHONE_SCREEN)
+        sign_in_with_password(page, scenario.rae.email, f"/accounts/login/?next={url}")
+        page.get_by_role("textbox", name="Message").click()
+        page.get_by_role("checkbox", name="Stakeholders").check()
+        page.get_by_role("textbox", name="Message").fill("Links work again.")
+        page.locator("#note").get_by_text("More options").click()
+        page.locator("#note [name=phase]").select_option("resolved")
+        button = page.get_by_role("button", name="Post update")
+        button.evaluate("button => button.scrollIntoView({block: 'start'})")
+        button.click()
+        expect(page.locator("[data-resolution-offer]")).to_be_in_viewport(ratio=1)
