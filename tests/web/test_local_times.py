@@ -5,16 +5,19 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 from django.utils.html import strip_tags
 
 from apps.accounts.models import Organisation
+from apps.checklists.models import Item
 from apps.core.dated_times import DatedTime, convert_utc_times, split_times, use_organisation_zone
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import corrections
 from apps.incidents.timeline.streams import INTERNAL
 from apps.portal.templatetags.times import local_times
 from apps.postmortems import lifecycle as postmortems
+from apps.timeline.consumers import consume_events
 from apps.timeline.live.topics import Topic, render_fragment
 from apps.web.request_zone import COOKIE_NAME
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
@@ -88,6 +91,17 @@ def test_shared_fragment_has_timestamps_for_the_browser_to_convert(scenario):
     run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING + LOSS)))
     html = render_fragment(Topic(run.organisation_id, "rollback", str(run.pk), INTERNAL)).diff(known_digests={})
     assert 'Orders since <relative-time datetime="2027-01-05T13:17:00Z" data-style="dated">' in html
+
+
+def test_checklist_item_uses_the_zone_of_the_page(scenario):
+    Organisation.objects.update(time_zone=MELBOURNE.key)
+    browser = sign_in(scenario.ava)
+    browser.cookies[COOKIE_NAME] = TOKYO.key
+    run = scenario.propose(ONLY_HOSTING + 'checklists: [{title: Prepare, when: before, items: ["Sent {time.now}"]}]\n')
+    consume_events()
+    item = Item.objects.get(checklist__rollback_id=run.pk)
+    for url in (run.get_absolute_url(), reverse("checklists:item", args=[item.pk])):
+        assert "Sent <relative-time" in browser.get(url).text, url
 
 
 def test_typed_time_is_shown_as_typed(scenario):
