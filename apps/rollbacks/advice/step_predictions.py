@@ -169,4 +169,6 @@ def _describe_requests(spec: StepSpec, states: Sequence[ObservedState]) -> str:
     if should_be_readable and ObservedState.UNREADABLE in states:
         return f"{provider_name} would be queried again first. No request is sent until the current state can be read."
     requests_label = "1 request" if pending_count == 1 else f"{pending_count} sequential requests"
+    if ObservedState.UNREADABLE in states:
+        return f"{provider_name} would receive {requests_label}."
     return f"{provider_name} would receive {requests_label} and be polled until the change is verified."

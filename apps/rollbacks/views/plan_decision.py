@@ -305,8 +305,8 @@ def _list_losses(review: PlanReview, window_start: datetime | None) -> Iterator[
             detail = f"The data loss window was {window} at planning time. It grows until the step starts."
             if preview["can_undo"]:
                 detail += f" {preview['safety_copy']}"
-        elif window_start and item is losses[-1]:  # it applies to all of them
-            detail = f"The loss window starts {timezone.localtime(window_start):%-d %b, %H:%M %Z}."
+        elif window_start and item is losses[-1]:  # a statement can name another start, so only give the fact
+            detail = f"The oldest reverted release was deployed {timezone.localtime(window_start):%-d %b, %H:%M %Z}."
         yield Risk(RiskRank.DATA_LOSS, item.text, detail, accept_value=item.value)
 
 

@@ -30,6 +30,7 @@ from rollback_portal.sdk.contract import ActionCall, Finding
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
 from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.core
@@ -208,3 +209,11 @@ def test_form_does_not_answer_a_choice(scenario, default, first_option):
     field = re.search(r'name="input-method".*?</select>', page.text, re.DOTALL)[0]
     assert re.search(r"<option[^>]*>([^<]*)", field)[1] == first_option
     assert ("selected>revert" in field) is bool(default)
+
+
+@pytest.mark.usefixtures("received")
+def test_dry_run_does_not_promise_to_verify_a_request_that_it_cannot_observe(scenario):
+    step = "  - {name: Notify the backend, use: backend.request, with: {method: POST, path: /deploy}}\n"
+    author, draft = create_draft(scenario, ONLY_HOSTING + step)
+    predictions = {step["name"]: step["expected_action"] for step in fetch_dry_run(author, draft).json()["steps"]}
+    assert predictions["Notify the backend"] == "HTTP would receive 1 request."
