@@ -58,7 +58,7 @@ def assess_release(
     readiness = current.get_readiness(environment, internal_visibility)
     problems = _list_problems(readiness, environment.live, target, is_already_deployed=is_live_now)
 
-    failure_messages = _describe(problems, ReadinessState.NOT_READY, f"{name} could not be rolled back.")
+    failure_messages = _describe(problems, ReadinessState.NOT_READY, f"A rollback of {name} would not be ready.")
     warnings = _describe(problems, ReadinessState.AT_RISK, "Rollback readiness is at risk.")
     if target and not was_live_before:  # only a release that is new here brings new migrations
         migration_risk = _find_migration_risk(resolution, target)

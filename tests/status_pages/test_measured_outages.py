@@ -383,6 +383,19 @@ def test_maintenance_explains_only_the_failures_that_fit_in_it(site, environment
     assert (site.history.uptime_percent is not None) is has_uptime
 
 
+def test_hours_before_the_environment_was_added_are_not_uptime(site, environment):
+    zone = get_organisation_time_zone(environment.organisation)
+    site.now = site.now.astimezone(zone).replace(hour=12) - timedelta(days=1)
+    Environment.objects.update(created_at=site.now)
+    site.check(500, seconds=200)
+    site.check(200, seconds=200)
+    DailyCheckSummary.objects.all().delete()
+    DailyCheckSummary.objects.create(
+        organisation=environment.organisation, environment=environment, date=site.now.date(), requests=80, failures=40
+    )
+    assert site.history.uptime_percent == 50
+
+
 def test_existing_public_page_is_asked_and_saving_the_form_decides_nothing(environment, browser_for, amy, ian):
     StatusPage.objects.update(shows_outages=None)
     prompt, url = "Choose whether the status page shows", reverse("status_pages:edit_status_page")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import cached_property
 from itertools import groupby
@@ -79,6 +79,14 @@ class ComponentRecord:
     failing_dates: set[date] = field(default_factory=set)  # above the error threshold
     totals: dict[date, DailyTotal] = field(default_factory=dict)  # of the days that had failures
     is_continuous: bool = True  # otherwise checks run only around releases and incidents
+    created_at: datetime | None = None  # of the environment, if it has a summary
+
+    def trim_to_existence(self, day: Day) -> Day:
+        """Return the day without the hours before the environment was added, which no one monitored."""
+        if self.created_at is None or not day.since < self.created_at < day.until:
+            return day
+        starts = [period.since for period in (*self.published, *(row.outage for row in self.measured))]
+        return replace(day, since=max(day.since, min([self.created_at, *starts])))
 
     def get_failure_share(self, day: date) -> float:
         total = self.totals.get(day)
@@ -98,6 +106,7 @@ class ComponentRecord:
             return True
         # Only continuous checks tell from the error rate how long the failures must have lasted.
         share = self.get_failure_share(day.date) if self.is_continuous else 0
+        day = self.trim_to_existence(day)
         return sum_duration(self.published, day.since, day.until) > (day.until - day.since) * share * MIN_COVERED_SHARE
 
     @cached_property
@@ -279,7 +288,7 @@ def _add_summaries(records: dict[UUID, ComponentRecord], days: Sequence[Day]) ->
     has_failures = Q(failures__gt=0)
     rows = (
         DailyCheckSummary.objects.filter(environment__in=list(records), date__gte=days[0].date)
-        .values_list("environment", "environment__probe_settings__continuous")
+        .values_list("environment", "environment__created_at", "environment__probe_settings__continuous")
         .annotate(
             checked_dates=ArrayAgg("date"),
             failing_dates=ArrayAgg("date", filter=IS_FAILING_DAY, default=[]),
@@ -288,9 +297,9 @@ def _add_summaries(records: dict[UUID, ComponentRecord], days: Sequence[Day]) ->
             failure_counts=ArrayAgg("failures", filter=has_failures, order_by="date", default=[]),
         )
     )
-    for environment_id, is_continuous, checked_dates, failing_dates, dates, request_counts, failure_counts in rows:
-        record = records[environment_id]
-        record.is_continuous = is_continuous is not False
+    for pk, created_at, is_continuous, checked_dates, failing_dates, dates, request_counts, failure_counts in rows:
+        record = records[pk]
+        record.created_at, record.is_continuous = created_at, is_continuous is not False
         record.checked_dates, record.failing_dates = set(checked_dates), set(failing_dates)
         record.totals = {total.day: total for total in map(DailyTotal, dates, request_counts, failure_counts)}
 
@@ -307,7 +316,9 @@ def _build_history(component: ComponentStatus, record: ComponentRecord) -> Compo
         checked_dates.add(today.date)
 
     monitored_days = [
-        day for day, state in zip(days, states, strict=True) if state != NO_DATA and day.date in checked_dates
+        record.trim_to_existence(day)
+        for day, state in zip(days, states, strict=True)
+        if state != NO_DATA and day.date in checked_dates
     ]
     is_explained = not (record.unexplained_dates or record.unexplained_outages)
     uptime_percent = _compute_uptime(monitored_days, record.disruptions) if is_explained else None

@@ -23,7 +23,7 @@ def test_preview_and_dry_run_show_the_message_with_an_incident(browser_for, auth
     assert f"Data from {incident.reference}" in page.text
     page.fill({"text": "{incident.title} on {service.name}. See {rollback.url}."}).press(operation="dry_run")
     assert 'id="message-dry-run"' in page.response.text
-    assert f"{incident.title} on {incident.service.name}. See [rollback URL]." in page.text
+    assert f"{incident.title} on {incident.service.name}. See [[rollback.url]]." in page.text
 
 
 def test_sample_can_be_selected_and_is_labelled(browser_for, author, incident):

@@ -57,8 +57,8 @@ def test_gate_only_warns_by_default(production, live, store_check, ada, run_cli,
     monkeypatch.setenv("GITHUB_ACTIONS", "true")
     code, _, stderr = run_cli(ada, "gate", "v2.0.0")
     assert code == 0
-    assert "Warning: v2.0.0 could not be rolled back. Credentials: Token rejected." in stderr
-    assert "::warning title=Deploy gate::v2.0.0 could not be rolled back." in stderr
+    assert "Warning: A rollback of v2.0.0 would not be ready. Credentials: Token rejected." in stderr
+    assert "::warning title=Deploy gate::A rollback of v2.0.0 would not be ready." in stderr
     assert override(ada).json()["code"] == "not_required"
 
 
