@@ -85,7 +85,7 @@ class ComponentRecord:
         """Return the day without the hours before the environment was added, which no one monitored."""
         if self.created_at is None or not day.since < self.created_at < day.until:
             return day
-        starts = [period.since for period in (*self.published, *(row.outage for row in self.measured))]
+        starts = [period.since for period in self.published] + [row.outage.since for row in self.measured]
         return replace(day, since=max(day.since, min([self.created_at, *starts])))
 
     def get_failure_share(self, day: date) -> float:
