@@ -74,7 +74,7 @@ def test_template_keeps_typed_text_and_never_widens_its_audience(
     compose, incident, monkeypatch, typed_text, audience, text
 ):
     template = MessageTemplate("First update", "public", "We are on it.", 30)
-    monkeypatch.setattr(message_templates, "list_templates", lambda incident: [template])
+    monkeypatch.setattr(message_templates, "list_templates", lambda incident, **options: [template])
     form = compose(audience="internal", text=typed_text, template="First update").context["form"]
     assert (form["audience"].value(), form["text"].value()) == ([audience], text)
     assert not incident.updates.exists()
