@@ -34,6 +34,7 @@ from apps.paging.models import Page
 from apps.people.access import tokens
 from apps.rollbacks import proposals
 from apps.rollbacks.groups import proposals as group_proposals
+from apps.status_pages.models import Outage
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -82,6 +83,11 @@ def hidden_ids(scenario: Scenario) -> dict[str, str]:
         "file": note.attachments.get(),
         "update": post_update(scenario.incident, by=scenario.rae, audience="internal", text="Only for the team"),
         "link": shared_links.create_link(scenario.incident, by=scenario.rae, audience="public"),
+        "outage": Outage.objects.create(
+            organisation=scenario.organisation,
+            environment=scenario.environment,
+            **dict.fromkeys(("since", "until", "checked_at"), rollback.proposed_at),
+        ),
         "schema_exemption": create_no_database_record(
             scenario.environment, scenario.rae, reason="For the portal alone"
         ),

@@ -36,6 +36,7 @@ OBJECT_KIND_BY_PREFIX = {
     "/deployments/": "deployment",
     "/schema-exemptions/": "schema_exemption",
     "/links/": "link",
+    "/status-page/outages/": "outage",
     "/updates/": "update",
     "/notes/": "note",
     "/files/": "file",
