@@ -56,12 +56,16 @@ def test_routine_message_is_silent_in_quiet_hours_and_one_failing_device_stops_n
     assert ChannelFailure.objects.get().device == unauthorised
 
 
-@pytest.mark.parametrize("text", ["🔥" * 5000, '"{{.x}}" **a**\nb'], ids=["long", "markup"])
-def test_text_arrives_as_text(server, text):
+@pytest.mark.parametrize(
+    ("text", "received"),
+    [("🔥" * 5000, "🔥" * (MAX_TEXT_LENGTH - 1) + "…"), ('"{{.x}}" **a**\nb', '"{{.x}}" **a**\nb')],
+    ids=["long", "markup"],
+)
+def test_text_arrives_as_text(server, text, received):
     app = Ntfy(server, "")
     assert publish(app, text).kind is OutcomeKind.SUCCEEDED
     [message] = read_topic(server, app.topic)
-    assert (message["title"], message["message"]) == ("Café ☕", text[:MAX_TEXT_LENGTH])
+    assert (message["title"], message["message"]) == ("Café ☕", received)
 
 
 def test_form_takes_only_a_servers_address(server):

@@ -202,16 +202,19 @@ class _Renderer:
             elif self.value_format is not ValueFormat.URL:
                 text += format_value(value, self.value_format)
             elif text:
-                text += _encode_url_part(format_value(value, self.value_format), text, base_url)
+                text += _encode_url_part(format_value(value, self.value_format), text, template[end:], base_url)
             else:
                 text = base_url = format_value(value, self.value_format)
         return text + template[end:]
 
 
-def _encode_url_part(value: str, prefix: str, base_url: str | None) -> str:
+def _encode_url_part(value: str, prefix: str, suffix: str, base_url: str | None) -> str:
     """Percent-encode the value that follows `prefix`, unless it is the whole path after a host or a base URL."""
     if value.startswith("/") and (_ORIGIN_RE.fullmatch(prefix) or prefix == base_url):
         return value
+    follows_root = prefix.endswith("/") and (prefix[:-1] in ("", base_url) or _ORIGIN_RE.fullmatch(prefix[:-1]))
+    if follows_root and not prefix.endswith("://") and suffix[:1] in ("", "?", "#") and not value.startswith("/"):
+        return quote(value)  # the rest of the path, as in `/{inputs.path}`
     if value.startswith("/") and not re.search(r"[?#]|/$", prefix):  # it continues the path, as in `/v2{inputs.path}`
         return quote(value)
     return quote(value, safe=":" if prefix.endswith("://") else "")  # a host can have a port
