@@ -14,10 +14,12 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_internal_visibility, may
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item
+from apps.checklists.pagination import FollowUpList
 from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.api import IncidentParticipant
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.impact import build_run_filter
+from apps.incidents.follow_ups import FollowUp
+from apps.incidents.impact import build_run_filter, copy_for_viewer
 from apps.incidents.permissions import may_lead
 from apps.web import rest_api
 from apps.web.requests import Request
@@ -107,8 +109,39 @@ class ChecklistResponse(rest_api.ResponseSchema):
             incident=checklist.incident_id,
             rollback=checklist.rollback_id,
             items=[ChecklistItemResponse.from_model(item) for item in checklist.items.all()],
-            html_url=f"{settings.BASE_URL}{incident_path}#checklist-{checklist.pk}",
+            html_url=f"{settings.BASE_URL}{incident_path}?tab=follow-ups&at={checklist.pk}#checklist-{checklist.pk}",
         )
+
+
+class FollowUpResponse(rest_api.ResponseSchema):
+    """Something that is due because of an incident, such as a status update or a checklist item."""
+
+    title: str = Field(description="The title.")
+    owner: str
+    due_at: rest_api.PreciseTimestamp | None
+    completed_at: rest_api.PreciseTimestamp | None = Field(description="When it was completed. Null while it is open.")
+    evidence: str = Field(description="The evidence of completion.")
+
+    @classmethod
+    def from_follow_up(cls, follow_up: FollowUp) -> Self:
+        return cls.from_row(follow_up)
+
+
+@router.get(
+    "/incidents/{id}/follow-ups",
+    response=rest_api.Page[FollowUpResponse],
+    summary="List follow-ups",
+    tags=["incidents"],
+)
+def list_incident_follow_ups(
+    request: Request, id: str, listing: Query[rest_api.Listing]
+) -> rest_api.Page[FollowUpResponse]:
+    """Open follow-ups first, then by due time. `completed_at` is null while a follow-up is open."""
+    incident = get_unmerged_or_404(request, id)
+    may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
+    follow_ups = FollowUpList.from_incident(copy_for_viewer(incident, get_internal_visibility(request.actor)))
+    page = rest_api.paginate_list(request, follow_ups.list_keys(), render=lambda key: key.pk)
+    return rest_api.Page(items=list(map(FollowUpResponse.from_follow_up, follow_ups.load(page.items))), next=page.next)
 
 
 @router.get(

@@ -10,7 +10,7 @@ from django.db.models import Prefetch, QuerySet
 from django.urls import reverse
 
 from apps.checklists.events import ITEM_CLOSED, ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
-from apps.checklists.models import Item, ItemCompletion, ItemKind
+from apps.checklists.models import Item, ItemCompletion, ItemKind, build_item_url
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.follow_ups import FollowUp, FollowUpAction
 from apps.incidents.impact import build_run_filter
@@ -27,9 +27,14 @@ class ItemFollowUp(FollowUp):
 
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     """Yield an incident's checklist items and tasks, with completion time and evidence."""
+    return iter_item_follow_ups(get_incident_items(incident), lambda item: incident)
+
+
+def get_incident_items(incident: Incident) -> QuerySet[Item]:
+    """Return the items of the incident and its duplicates that its viewer can see."""
     is_run_visible = build_run_filter(incident, "checklist__rollback_id")
     incident_filter = build_incident_filter(incident.pk, "checklist__incident", visibility=incident.viewer_visibility)
-    return iter_item_follow_ups(Item.objects.filter(is_run_visible, incident_filter), lambda item: incident)
+    return Item.objects.filter(is_run_visible, incident_filter)
 
 
 def iter_item_follow_ups(queryset: QuerySet[Item], get_incident: Callable[[Item], Incident]) -> Iterable[ItemFollowUp]:
@@ -73,7 +78,7 @@ def _get_action(item: Item, incident_url: str) -> tuple[FollowUpAction | None, s
             return FollowUpAction.POST_UPDATE, f"{incident_url}?template={quote(item.reference)}#update"
         case ItemKind.SUMMARY_UPDATE:
             return FollowUpAction.POST_UPDATE, f"{incident_url}#update"
-    return None, f"{incident_url}?tab=follow-ups#item-{item.pk}"
+    return None, build_item_url(incident_url, item.pk)
 
 
 def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+from uuid import UUID
+
 from django.db import models
 from django.db.models import Q
 
 from apps.accounts.models import Role
 from apps.checklists.states import OPEN, STATE_BY_RESULT
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+
+
+def build_item_url(incident_url: str, item_id: UUID) -> str:
+    """Return the link to an item on the Follow-ups tab. `at` selects its page."""
+    return f"{incident_url}?tab=follow-ups&at={item_id}#item-{item_id}"
 
 
 class ChecklistKind(models.TextChoices):
@@ -82,7 +89,7 @@ class Item(OrganisationRow):
         ]
 
     def get_absolute_url(self) -> str:
-        return f"{self.checklist.incident.get_absolute_url()}?tab=follow-ups#item-{self.pk}"
+        return build_item_url(self.checklist.incident.get_absolute_url(), self.pk)
 
     @property
     def assignee_label(self) -> str:

@@ -115,10 +115,7 @@ def search_list(
     With a `key` function, `?at=KEY` opens the page that contains that row.
     """
     query = get_search_query(request)
-    matches = rows
-    for term in split_query(query):
-        matches = [row for row in matches if term.casefold() in get_text(row).casefold()]
-
+    matches = _filter_rows(rows, query, get_text)
     page_number: str | int | None = request.GET.get(page_param)
     anchor_key = request.GET.get(ANCHOR_PARAM)
     if key and anchor_key:
@@ -128,6 +125,27 @@ def search_list(
     page = Paginator(matches, PAGE_SIZE).get_page(page_number)
     base_page = ListPage(rows=(), singular=singular, plural=plural, query=query, total=len(rows))
     return _build_list_page(request, page, base_page, page_param)
+
+
+def search_batches(
+    request: HttpRequest,
+    batches: Sequence[Sequence[RowT]],
+    *,
+    plural: str,
+    get_text: Callable[[Sequence[RowT]], str],
+    max_rows: int,
+) -> ListPage:
+    """Like `search_list`, for batches of rows that stay together. A page ends early rather than exceed `max_rows`."""
+    query = get_search_query(request)
+    pages: list[list[Sequence[RowT]]] = [[]]
+    for batch in _filter_rows(batches, query, get_text):
+        if len(pages[-1]) == PAGE_SIZE or sum(map(len, pages[-1])) + len(batch) > max_rows:
+            pages.append([])
+        pages[-1].append(batch)
+    page = Paginator(pages, 1).get_page(request.GET.get("page"))
+    base_page = ListPage(rows=(), plural=plural, query=query, total=len(batches))
+    rows = [row for batch in page[0] for row in batch]
+    return replace(_build_list_page(request, page, base_page, "page"), rows=rows, match_count=None)
 
 
 def update_query_string(request: HttpRequest, **changes: object) -> str:
@@ -149,6 +167,12 @@ def get_search_query(request: HttpRequest) -> str:
 def split_query(query: str) -> list[str]:
     """Return the search words, all of which must match."""
     return [word for word in WORD_SEPARATOR_RE.split(query) if word][:MAX_QUERY_WORDS]
+
+
+def _filter_rows(rows: Sequence[RowT], query: str, get_text: Callable[[RowT], str]) -> Sequence[RowT]:
+    for term in split_query(query):
+        rows = [row for row in rows if term.casefold() in get_text(row).casefold()]
+    return rows
 
 
 def _build_list_page(request: HttpRequest, page: Page[RowT], base_page: ListPage, page_param: str) -> ListPage:

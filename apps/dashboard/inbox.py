@@ -18,6 +18,7 @@ from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPE
 from apps.accounts.permissions import ORGANISATION_SCOPE, get_permissions, get_scope, get_visibility
 from apps.approvals.break_glass.rule_review import find_rule_review
 from apps.approvals.models import ApprovalRequest
+from apps.checklists.models import build_item_url
 from apps.checks.certificates import get_expiring_certificates
 from apps.communications.assignments import get_announced_assignments
 from apps.communications.token_expiry import get_expiring_tokens, get_token_url
@@ -447,19 +448,18 @@ def _list_checklist_tasks(overview: Overview, ownership: Ownership) -> tuple[lis
     follow_ups = []
     for incident, items in get_items_by_incident(ownership, overview.visibility).items():
         subject = f"{incident.reference} {incident.title}"
-        tab_url = f"{incident.get_absolute_url()}?tab=follow-ups"
         remaining = []
         for item in items:
             if item.owner_id == ownership.viewer.pk and not incident.resolved_at:
                 state = "overdue" if _get_deadline_state(item.due_at) == "overdue" else "open"
-                url = f"{tab_url}#item-{item.pk}"
+                url = build_item_url(incident.get_absolute_url(), item.pk)
                 assigned_tasks.append(Task(state, item.text, subject, url, "View task", item.due_at))
             else:
                 remaining.append(item)
         if remaining:
             earliest = remaining[0]
             title = earliest.text if len(remaining) == 1 else format_count(len(remaining), "follow-up")
-            url = f"{tab_url}#item-{earliest.pk}"
+            url = build_item_url(incident.get_absolute_url(), earliest.pk)
             follow_ups.append(Task(_get_deadline_state(earliest.due_at), title, subject, url, "View", earliest.due_at))
     return assigned_tasks, follow_ups
 

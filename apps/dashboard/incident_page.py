@@ -12,14 +12,14 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS
 from apps.accounts.permissions import filter_by_visibility, may
-from apps.checklists.layout import Layout, build_layout
+from apps.checklists.pagination import PAGE_PARAM, FollowUpList, FollowUpPage
+from apps.core.list_pages import ANCHOR_PARAM, update_query_string
 from apps.dashboard import feed
 from apps.dashboard.incident_warnings import load_warnings
 from apps.dashboard.situation import Situation
 from apps.deployments.models import Environment
 from apps.detection.models import Alert
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups import FollowUp, list_follow_ups
 from apps.incidents.impact import list_unconfirmed_environments
 from apps.incidents.models import Incident
 from apps.incidents.page import DELIVERY_KIND, Entry, get_related_info
@@ -29,6 +29,7 @@ from apps.rollbacks.outcomes import list_unassessed_ids
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.updates import get_pending, get_updates
+from apps.web.requests import Request
 
 LAZY_TABS = ("updates", "alerts", "follow-ups")
 MAX_TAB_ROWS = 50
@@ -40,6 +41,7 @@ class TabContent:
 
     incident: Incident
     situation: Situation
+    request: Request
 
     @cached_property
     def updates(self) -> list[Update]:
@@ -60,16 +62,20 @@ class TabContent:
         return self._get_alerts().count()
 
     @cached_property
-    def follow_ups(self) -> list[FollowUp]:
-        return list_follow_ups(self.incident)
+    def follow_ups(self) -> FollowUpList:
+        return FollowUpList.from_incident(self.incident)
 
-    @property
-    def follow_up_layout(self) -> Layout:
-        return build_layout(self.follow_ups, {run.pk: run.reference for run in self.situation.runs}, timezone.now())
+    @cached_property
+    def follow_up_page(self) -> FollowUpPage:
+        def get_url(number: int) -> str:
+            return update_query_string(self.request, **{PAGE_PARAM: number, ANCHOR_PARAM: ""}) + "#checklists"
+
+        run_labels = {run.pk: run.reference for run in self.situation.runs}
+        return self.follow_ups.get_page(self.request.GET, get_url, run_labels, timezone.now())
 
     @property
     def open_follow_up_count(self) -> int:
-        return sum(follow_up.completed_at is None for follow_up in self.follow_ups)
+        return self.follow_ups.open_count
 
     def _get_alerts(self) -> QuerySet[Alert]:
         visibility = self.incident.viewer_visibility
@@ -92,12 +98,12 @@ def build_stream_context(incident: Incident, *, oldest_first: bool) -> dict[str,
     }
 
 
-def build_tab_context(situation: Situation, person: Person) -> dict[str, object]:
-    incident = situation.incident
+def build_tab_context(situation: Situation, request: Request) -> dict[str, object]:
+    incident, person = situation.incident, request.person
     return {
         "incident": incident,
         "situation": situation,
-        "tabs": TabContent(incident, situation),
+        "tabs": TabContent(incident, situation, request),
         "may_check_off": partial(may, person, CHECK_OFF_ITEMS, incident),  # lazy, because a denial costs a query
         "may_lead": may_lead(person, incident),
         "may_post_update": may_post_update(person, incident),
@@ -105,13 +111,14 @@ def build_tab_context(situation: Situation, person: Person) -> dict[str, object]
     }
 
 
-def build_viewer_context(situation: Situation, person: Person, *, include_details: bool) -> dict[str, object]:
+def build_viewer_context(situation: Situation, request: Request, *, include_details: bool) -> dict[str, object]:
     """Return the context of the parts of the incident page that depend on who is viewing it.
 
     `include_details` is False for the initial page load, after which the browser requests the details separately.
     """
+    person = request.person
     return {
-        **build_tab_context(situation, person),
+        **build_tab_context(situation, request),
         "warnings": load_warnings(situation, person),
         "may_write_update": may_write_update(person, situation.incident),
         "unconfirmed_environments": _list_environments_to_confirm(situation, person),

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
+from itertools import batched
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
@@ -27,8 +28,9 @@ from apps.accounts.permissions import (
 from apps.checklists.commitments import iter_item_follow_ups
 from apps.checklists.layout import KEEP_IN_PLACE, NO_DEADLINE, Group, build_layout
 from apps.checklists.models import Item, ItemCompletion
+from apps.checklists.pagination import MAX_PAGE_ROWS
 from apps.checklists.states import OPEN, UNDONE
-from apps.core.list_pages import search_list
+from apps.core.list_pages import search_batches
 from apps.dashboard.due_items import get_visible_items
 from apps.dashboard.ownership import Ownership
 from apps.incidents.follow_ups import FollowUp, build_acknowledgement_follow_up, get_visible_acknowledgements
@@ -79,15 +81,17 @@ def open_follow_up_list(request: Request) -> HttpResponse:
             candidate for candidate in candidates if _is_own(candidate, incidents[candidate.incident_id], ownership)
         ]
 
-    def get_search_text(batch: list[Candidate]) -> str:
+    def get_search_text(batch: Sequence[Candidate]) -> str:
         incident = incidents[batch[0].incident_id]
         return " ".join([incident.reference, incident.title, *(candidate.title for candidate in batch)])
 
-    page = search_list(request, _batch_by_source(candidates), plural="follow-ups", get_text=get_search_text)
-    listed = [candidate for batch in page for candidate in batch]
+    batches = _batch_by_source(candidates)
+    chunks = [chunk for batch in batches for chunk in batched(batch, MAX_PAGE_ROWS, strict=False)]
+    page = search_batches(request, chunks, plural="follow-ups", get_text=get_search_text, max_rows=MAX_PAGE_ROWS)
     context = {
-        "page": replace(page, rows=listed, match_count=None),  # the paginator counted batches, not follow-ups
-        "sections": _build_sections(listed, incidents, now),
+        "page": page,
+        "is_partial": len(chunks) > len(batches),
+        "sections": _build_sections(page.rows, incidents, now),
         "is_mine": is_mine,
         # Neither permission can be granted for only one service, so they are the same for every row.
         "may_check_off": CHECK_OFF_ITEMS in get_permissions(person),
@@ -142,7 +146,7 @@ def _is_own(candidate: Candidate, incident: Incident, ownership: Ownership) -> b
 
 
 def _batch_by_source(candidates: Sequence[Candidate]) -> list[list[Candidate]]:
-    """Sort by due time. A checklist's items with the same due time stay on one page, where they can be collapsed."""
+    """Sort by due time. A checklist's items with the same due time form a batch, so that they can be collapsed."""
     batches = defaultdict(list)
     for candidate in candidates:
         batches[candidate.due_at or NO_DEADLINE, candidate.source_id].append(candidate)

@@ -163,7 +163,7 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
     cursor = get_latest_seq(request.organisation.pk)  # live updates start after this event
     situation = Situation(incident, request.person, DeclarationTriageForm(request.GET).build_query())
     context = {
-        **incident_page.build_viewer_context(situation, request.person, include_details="details" in request.GET),
+        **incident_page.build_viewer_context(situation, request, include_details="details" in request.GET),
         "feed": feed.build_feed(situation, feed.get_events(situation)),
         "oldest_first": request.GET.get("order") == "oldest",
         "lazy_tabs": incident_page.LAZY_TABS,
@@ -191,7 +191,7 @@ def viewer_fragments(request: Request, pk: UUID) -> HttpResponse:
     if incident.merged_into_id:
         return HttpResponse(status=204)  # the stream announces the merge
     situation = Situation(incident, request.person)
-    context = incident_page.build_viewer_context(situation, request.person, include_details=True)
+    context = incident_page.build_viewer_context(situation, request, include_details=True)
     # A run's panel updates itself, so replace it only if another run takes its place.
     displayed_panel_key = request.GET.get("decision")
     context["has_new_decision"] = displayed_panel_key != situation.decision_key
@@ -211,7 +211,7 @@ def chart_fragment(request: Request, pk: UUID) -> HttpResponse:
 def tab_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Render the contents of the tab named by `?tab=`."""
     situation = Situation(get_internal_incident(request, pk))
-    context = incident_page.build_tab_context(situation, request.person)
+    context = incident_page.build_tab_context(situation, request)
     return render(request, "incidents/_tab.html", {**context, "tab": _get_tab(request)})
 
 
@@ -219,7 +219,7 @@ def tab_fragment(request: Request, pk: UUID) -> HttpResponse:
 def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     """List an incident's follow-ups, with the actions that export its evidence and close it."""
     incident = get_internal_incident(request, pk)
-    context = incident_page.build_tab_context(Situation(incident), request.person)
+    context = incident_page.build_tab_context(Situation(incident), request)
     context["may_read_audit_log"] = may_read_audit_log(request)
     return render(request, "incidents/follow_ups.html", context)
 

@@ -13,6 +13,7 @@ from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.page import DELIVERY_KIND, Entry, build_incident_entry
+from apps.postmortems.approvals import add_approvals
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.release_times import apply_release_times, get_release_times
 from apps.rollbacks.models import Rollback
@@ -60,6 +61,8 @@ def list_candidates(incident: Incident, selected: Iterable[int] = ()) -> list[Ev
 
 def build_entries(incident: Incident, events: Sequence[Event]) -> list[Entry]:
     """Word the events as the incident's timeline does, and name the duplicate that each inherited one comes from."""
+    # The document also lists approvals that have no event. They cannot be selected.
+    events = [event for event in add_approvals(IncidentHistory(incident), list(events)) if event.seq]
     inherited = [event for event in events if event.incident_id != incident.pk]
     prefetch_related_objects(inherited, "incident")
     references = {event.pk: event.incident.reference for event in inherited if event.incident}

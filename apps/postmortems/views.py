@@ -17,10 +17,10 @@ from apps.accounts.models import get_organisation_time_zone
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
 from apps.approvals.rules import may_self_approve, suggest_self_approval
+from apps.checklists.pagination import FollowUpList
 from apps.core.editing.forms import EditConflictError, confirm_explicit_save, is_autosave, is_restore, render_autosave
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.core.forms import add_form_error, capture_form_errors, clean_or_raise
-from apps.incidents.follow_ups import list_open_follow_ups
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views import get_incident_or_404, get_internal_incident, render_incident_page
@@ -345,7 +345,7 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
         "has_edits": working_copy.has_edits(postmortem),
         "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
-        "open_follow_ups": list_open_follow_ups(incident),
+        "open_follow_up_count": FollowUpList.from_incident(incident).open_count,
         "task_form": _build_task_form(request, incident, None),
         "meeting_form": MeetingForm(incident=incident),
         "may_review": may_review(request.person, incident, latest),

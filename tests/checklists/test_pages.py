@@ -23,7 +23,7 @@ def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, i
 @pytest.mark.django_db(transaction=True)
 def test_completed_item_is_shown_to_other_users(browser_for, ian, tess, incident, item):
     response = browser_for(ian).post(reverse("checklists:complete_item"), {"completion": f"{item.pk}:done"})
-    assert response.url == f"{incident.get_absolute_url()}?tab=follow-ups#item-{item.pk}"
+    assert response.url == f"{incident.get_absolute_url()}?tab=follow-ups&at={item.pk}#item-{item.pk}"
     fragment = (
         browser_for(tess).get(reverse("incidents:tab", args=[incident.pk]), {"tab": "follow-ups"}).content.decode()
     )

@@ -260,7 +260,8 @@ def test_records_of_a_duplicate_are_shown_only_to_its_readers(duplicate, survivo
             response = api.get(f"/incidents/{survivor.pk}/{resource}")
             assert (b"canary" in response.content) == (person == ian), resource
         page = browser_for(person).get(survivor.get_absolute_url())
-        assert any(follow_up.title == "canary" for follow_up in page.context["tabs"].follow_ups) == (person == ian)
+        follow_ups = page.context["tabs"].follow_up_page.listing
+        assert any(follow_up.title == "canary" for follow_up in follow_ups) == (person == ian)
 
 
 def test_incident_with_a_postmortem_cannot_become_a_duplicate(duplicate, survivor, ian):

@@ -4,6 +4,7 @@ import csv
 import json
 
 import pytest
+from django.urls import reverse
 
 from apps.approvals.requests.vote_withdrawal import withdraw_vote
 from apps.incidents import lifecycle as incidents
@@ -14,6 +15,7 @@ from apps.postmortems.approvals import add_approvals
 from apps.postmortems.document import export_markdown
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.public_version import SECTIONS, render_public_document
+from apps.postmortems.timeline_selection import list_candidates
 from apps.rollbacks import proposals
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.outcomes import load_approvals
@@ -76,6 +78,10 @@ def test_approvers_of_a_step_are_named_once_it_is_approved(scenario):
     assert f"Approved by Ava and Cleo: {run.approval_request.title}" in text
     assert f"Approved by Tess and Pat: {gate.title}" in text
     assert text.count("Approved") == 2
+    editor = sign_in(scenario.rae).get(reverse("postmortems:edit", args=[incident.pk]))
+    approvals = [entry.text for entry in editor.context["entries"] if entry.text.startswith("Approved")]
+    assert f"Approved by Ava and Cleo: {run.approval_request.title}" in approvals
+    assert {entry.seq for entry in editor.context["entries"]} == {event.seq for event in list_candidates(incident)}
     lifecycle.review(postmortem, by=tess, number=1)
     assert export_markdown(incident, revision) == text
     assert REASON not in render_public_document(incident, revision, SECTIONS)

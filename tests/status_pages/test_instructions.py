@@ -171,6 +171,8 @@ def test_resolving_withdraws_the_instructions_and_keeps_the_notice(open_status_p
 
     for text in read_everything():
         assert (RESEND in text, WAIT in text) == (True, False)
+    newest_feed_entry = client.get(f"{PAGE}feed.atom").text.split("<entry>")[1]
+    assert ("<title>Resolved: " in newest_feed_entry, newest_feed_entry.count(RESEND)) == (True, 1)
     responder.post(reverse("status_pages:withdraw_data_loss_notice", args=[incident.pk, update.pk]))
     assert not any(RESEND in text for text in read_everything())
 

@@ -8,6 +8,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import get_organisation_time_zone
+from apps.accounts.permission_codes import DECLARE, SEE, SEE_INTERNAL
 from apps.approvals.models import Rule
 from apps.deployments.models import Environment
 from apps.detection.alarms.verdicts import set_verdict
@@ -16,6 +17,7 @@ from apps.incidents import lifecycle
 from apps.incidents.impact import ImpactChange, set_impacts
 from apps.incidents.lifecycle import corrections, merging
 from apps.incidents.models import Incident
+from apps.people.roles.changes import create_role
 from apps.status_pages import events
 from apps.status_pages.models import (
     Component,
@@ -33,7 +35,10 @@ from apps.status_pages.status_page.outages import review_outage
 from apps.status_pages.status_page.uptime import list_histories
 from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.unannounced_incidents import mark_not_public
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from tests.accounts.factories import PersonFactory
+from tests.accounts.support.scoped_permissions import grant
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.db_triggers import triggers_disabled
 from tests.health.support.rounds import save_round
@@ -143,6 +148,20 @@ def test_sustained_outage_is_shown_until_the_checks_recover(site):
     assert site.history.day_counts["major_outage"]
     assert not outage_recording.get_failing_conditions().exists()
     assert not outage_recording.get_ongoing_outages().exists()
+
+
+@pytest.mark.parametrize("may_review", [True, False])
+def test_responder_who_may_not_post_updates_has_a_link_to_an_ended_outage(site, browser_for, environment, may_review):
+    site.fail_until_now()
+    site.check(200)
+    link = f'href="{reverse("status_pages:outages")}"'
+    role = create_role(environment.organisation, by=SYSTEM, name="Contractor", duties="", permission_codes=[])
+    person = PersonFactory(organisation=environment.organisation, roles=[role.slug])
+    grant(role, SEE, SEE_INTERNAL, *([DECLARE] if may_review else []), service=environment.service)
+    browser = browser_for(person)
+    assert (link in browser.get("/").text) == may_review
+    review_url = reverse("status_pages:review_outage", args=[Outage.objects.get().pk])
+    assert (review_url in browser.get(reverse("status_pages:outages")).text) == may_review
 
 
 def test_page_banner_and_responder_see_the_same_outage(site, client, browser_for, ian):

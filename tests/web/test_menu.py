@@ -77,7 +77,7 @@ def test_commander_has_at_most_24_menu_entries(team):
 def test_page_with_a_parent_is_linked_only_from_it_and_highlights_it(ada):
     browser = sign_in(ada)
     features_html = browser.get("/features/").text
-    assert len(RELATED_PAGES) == 9
+    assert len(RELATED_PAGES) == 10
     for page in RELATED_PAGES:
         assert f'<a class="link" href="{page.url}">' in browser.get(page.parent).text
         assert f'href="{page.url}"' not in features_html
@@ -136,7 +136,7 @@ def test_usage_needs_no_query_of_its_own(ada, django_assert_num_queries):
 def test_every_optional_page_is_described_and_can_appear(ada):
     html = sign_in(ada).get("/features/").text
     sql = usage.select_used_features.rows_sql + usage.select_used_settings.rows_sql
-    pages = [page for page in MENU_PAGES.values() if page.feature]
+    pages = [page for page in MENU_PAGES.values() if page.feature and not page.parent]
     assert {page.feature or page.warning for page in MENU_PAGES.values()} == {None, *usage.Feature}
     for page in pages:
         assert f">{page.description}</p>" in html

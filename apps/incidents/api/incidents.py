@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import Annotated
 from uuid import UUID
 
 from django.db import transaction
@@ -10,8 +10,7 @@ from django.db.models import Q
 from django.http import StreamingHttpResponse
 from ninja import Field, Query, Router, Status
 
-from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility, may
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.deployments.models import Service
 from apps.incidents import lifecycle
 from apps.incidents.api.environments import (
@@ -31,7 +30,6 @@ from apps.incidents.api.schemas import (
 )
 from apps.incidents.api.terms import resolve_clients
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.follow_ups.commitments import FollowUp, list_follow_ups
 from apps.incidents.impact import reassessments, scope, scope_changes
 from apps.incidents.impact.scope_changes import ImpactChange
 from apps.incidents.lifecycle import corrections
@@ -147,20 +145,6 @@ class IncidentListing(rest_api.Listing):
 
 class TimelineListing(rest_api.Listing):
     """Pagination by sequence number, oldest first. `after` is the `seq` of the last event you received."""
-
-
-class FollowUpResponse(rest_api.ResponseSchema):
-    """Something that is due because of an incident, such as a status update or a checklist item."""
-
-    title: str = Field(description="The title.")
-    owner: str
-    due_at: rest_api.PreciseTimestamp | None
-    completed_at: rest_api.PreciseTimestamp | None = Field(description="When it was completed. Null while it is open.")
-    evidence: str = Field(description="The evidence of completion.")
-
-    @classmethod
-    def from_follow_up(cls, follow_up: FollowUp) -> Self:
-        return cls.from_row(follow_up)
 
 
 @router.get("/incidents", response=rest_api.Page[VisibleIncidentSummary], summary="List incidents")
@@ -279,17 +263,6 @@ def create_reassessment_confirmation(request: Request, id: str) -> Status[Visibl
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     reassessments.confirm(incident, by=rest_api.require_person(request))
     return Status(201, reload_and_serialize(request, incident))
-
-
-@router.get("/incidents/{id}/follow-ups", response=rest_api.Page[FollowUpResponse], summary="List follow-ups")
-def list_incident_follow_ups(
-    request: Request, id: str, listing: Query[rest_api.Listing]
-) -> rest_api.Page[FollowUpResponse]:
-    """Open follow-ups first, then by due time. `completed_at` is null while a follow-up is open."""
-    incident = get_unmerged_or_404(request, id)
-    may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    incident = scope.copy_for_viewer(incident, get_internal_visibility(request.actor))
-    return rest_api.paginate_list(request, list_follow_ups(incident), render=FollowUpResponse.from_follow_up)
 
 
 @router.post("/incidents/{id}/closure", response={201: VisibleIncident}, summary="Close a resolved incident")

@@ -61,9 +61,14 @@ def register_follow_up_source(source: Callable[[Incident], Iterable[FollowUp]]) 
     _follow_up_sources.append(source)
 
 
-def list_follow_ups(incident: Incident) -> list[FollowUp]:
-    """Return all follow-ups of an incident, open ones first, then by due time. Those without one come last."""
-    follow_ups = [follow_up for source in _follow_up_sources for follow_up in source(incident)]
+def list_follow_ups(
+    incident: Incident, *, skip: Callable[[Incident], Iterable[FollowUp]] | None = None
+) -> list[FollowUp]:
+    """Return all follow-ups of an incident, open ones first, then by due time. Those without one come last.
+
+    `skip` is a source that the caller reads itself.
+    """
+    follow_ups = [follow_up for source in _follow_up_sources if source is not skip for follow_up in source(incident)]
     follow_ups.sort(
         key=lambda follow_up: (
             follow_up.completed_at is not None,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, SEE, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import Principal, get_permissions, may_in_any_scope
 from apps.incidents.permissions import can_see_internal
 from apps.portal.navigation.usage import Feature
@@ -167,9 +167,17 @@ STATUS_PAGES = (
         "Current status",
         "/current-status/",
         COMMUNICATE,
-        other_prefixes=("/status-page/outages/",),
         feature=Feature.STATUS_PAGE,
         description="See what stakeholders read about each service.",
+    ),
+    MenuItem(
+        "Measured outages",
+        "/status-page/outages/",
+        DECLARE,
+        feature=Feature.STATUS_PAGE,
+        parent="/current-status/",
+        description="Review the failed checks that affect uptime.",
+        keywords="false positive",
     ),
     MenuItem(
         "Maintenance",
@@ -404,11 +412,10 @@ def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
     """Return the menu pages that the viewer may open: none unless they may see internal data somewhere."""
     if not may_in_any_scope(viewer, SEE_INTERNAL):
         return []
-    # SEE_INTERNAL and COMMUNICATE count even if held for one service or environment. Others must be organisation-wide.
+    # SEE_INTERNAL, COMMUNICATE and DECLARE count even if held for one service or environment. The others do not.
     organisation_permissions = get_permissions(viewer)
     menu_permissions = {SEE_INTERNAL, *organisation_permissions}
-    if may_in_any_scope(viewer, COMMUNICATE):
-        menu_permissions.add(COMMUNICATE)
+    menu_permissions.update(code for code in (COMMUNICATE, DECLARE) if may_in_any_scope(viewer, code))
     pages = [page for page in MENU_PAGES.values() if page.permission in menu_permissions]
 
     sees_whole_organisation = SEE_INTERNAL in organisation_permissions or ADMINISTER in organisation_permissions

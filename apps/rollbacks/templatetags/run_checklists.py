@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from urllib.parse import parse_qsl, urlsplit
+
 from django import template
 from django.utils import timezone
 
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS, SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.checklists.commitments import iter_item_follow_ups
-from apps.checklists.layout import build_layout
 from apps.checklists.models import Item
+from apps.checklists.pagination import PAGE_PARAM, FollowUpList
 from apps.incidents.duplicates import get_survivor
 from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback, RollbackGroup
@@ -25,18 +26,24 @@ def run_checklists(context: template.RequestContext, subject: Rollback | Rollbac
     if not run_ids:
         return {}
     incident = get_survivor(subject.incident)
-    items = Item.objects.filter(checklist__rollback_id__in=run_ids)
-    follow_ups = list(iter_item_follow_ups(items, lambda item: incident))
-    if not follow_ups:
+    follow_ups = FollowUpList(incident, Item.objects.filter(checklist__rollback_id__in=run_ids))
+    if not follow_ups.total:
         return {}
     request, now = context["request"], timezone.now()
     run_labels = {run.pk: str(run.environment) for run in runs}
+    page = follow_ups.get_page(
+        dict(parse_qsl(urlsplit(context["return_url"]).query)),  # a panel that reloads itself keeps this URL
+        lambda number: f"{subject.get_absolute_url()}?{PAGE_PARAM}={number}#checklists",
+        run_labels,
+        now,
+        collapse=bool(subject.approved_at),
+    )
     can_see_incident = may(request.person, SEE_INTERNAL, incident)
     return {
         "request": request,
         "now": now,
         "is_approved": bool(subject.approved_at),
-        "layout": build_layout(follow_ups, run_labels, now, collapse=bool(subject.approved_at)),
+        "follow_up_page": page,
         "may_check_off": can_see_incident and may(request.person, CHECK_OFF_ITEMS, incident),
         "hide_notes": not can_see_incident,
         # The incident's page lists the same items on its Follow-ups tab.

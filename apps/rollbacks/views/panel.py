@@ -21,6 +21,7 @@ from apps.accounts.permissions import get_visibility, may
 from apps.approvals.models import ApprovalState
 from apps.approvals.requests import Ballot
 from apps.approvals.views import read_submitted_vote
+from apps.checklists.pagination import PAGE_PARAM
 from apps.health.samples import Readings, add_baseline, exceeds_threshold, get_readings
 from apps.incidents.causes import get_failure_start_before, get_go_live
 from apps.incidents.duplicates import get_survivor
@@ -101,8 +102,9 @@ class PanelOptions:
 
 
 def get_return_url(request: Request, subject: Rollback | RollbackGroup) -> str:
-    """Return the local page that a form was submitted from, or else the subject's page."""
-    return get_next_url(request, default=subject.get_absolute_url())
+    """Return the local page that a form was submitted from, or else the subject's, at the same page of its items."""
+    query = f"?{urlencode({PAGE_PARAM: request.GET[PAGE_PARAM]})}" if PAGE_PARAM in request.GET else ""
+    return get_next_url(request, default=subject.get_absolute_url() + query)
 
 
 @require_GET

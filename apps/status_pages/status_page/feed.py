@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID, uuid5
 
 from django.template.defaultfilters import linebreaksbr
 
+from apps.incidents.states import IncidentState
 from apps.status_pages.maintenance.calendar import format_announcement
+from apps.status_pages.status_page.incident_entries import PublicEntry
 from apps.status_pages.status_page.public_page import PublicPage
-from apps.status_pages.updates.instructions import append_notices
+from apps.status_pages.updates.instructions import Notices, append_notices
 
 MAX_FEED_ENTRIES = 50
 
@@ -54,15 +56,26 @@ def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
     for public_incident in (*page.ongoing, *page.past):
         for index, entry in enumerate(public_incident.entries):
             is_latest = index == 0
+            is_resolution = entry.phase == IncidentState.RESOLVED
+            notices = _join_notices(public_incident.entries[index:]) if is_resolution else entry.notices
             yield FeedEntry(
                 key=entry.key,
                 anchor=entry.anchor,
                 title=f"{entry.label}: {public_incident.title}",
-                text=append_notices(entry.text, entry.notices),
+                text=append_notices(entry.text, notices),
                 published_at=entry.created_at,
                 changed_at=entry.corrected_at or entry.created_at,
                 is_current=is_latest and public_incident.incident.resolved_at is None,
             )
+
+
+def _join_notices(entries: Sequence[PublicEntry]) -> Notices:
+    """Return the notices that are still in force, each once. `entries` are newest first."""
+    notices = [entry.notices for entry in reversed(entries)]
+    return Notices(
+        instructions=list(dict.fromkeys(text for notice in notices for text in notice.instructions)),
+        data_loss=list(dict.fromkeys(text for notice in notices for text in notice.data_loss)),
+    )
 
 
 def _iter_maintenance_entries(page: PublicPage) -> Iterator[FeedEntry]:

@@ -1,6 +1,7 @@
 """A playbook's checklists appear on the approval and the run's page, and close when their work is done."""
 
 import re
+from html import unescape
 
 import pytest
 from django.urls import reverse
@@ -57,6 +58,18 @@ def test_checklists_with_the_same_title_are_completed_through_a_run(scenario):
     confirm(run.revision.playbook, by=PersonFactory(organisation=run.organisation, roles=["reliability-partner"]))
     consume_events()
     assert set(Item.objects.filter(state="open").values_list("text", flat=True)) == {"Watch", "Tidy", "Report"}
+
+
+def test_run_pages_its_items_and_a_live_update_keeps_the_page(scenario, monkeypatch):
+    monkeypatch.setattr("apps.checklists.pagination.MAX_PAGE_ROWS", 1)
+    browser = sign_in(scenario.rae)
+    run = scenario.approve(scenario.propose(ONLY_HOSTING + CHECKLISTS))
+    assert list_labels(browser, run) == ["Call"]
+    next_url = re.search(r'href="([^"]*)" rel="next"', browser.get(run.get_absolute_url()).text)[1]
+    page = browser.get(next_url).text
+    panel_url = unescape(re.search(r'class="rollback-panel"[^>]*hx-get="([^"]*)"', page)[1])
+    for html in (page, browser.get(panel_url).text):
+        assert re.findall(r'<label id="text-[^>]*>(\w+)', html) == ["Watch"]
 
 
 def build_verified_checklist(when, **steps_by_text):
