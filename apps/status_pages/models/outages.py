@@ -1,12 +1,9 @@
 """The record of the outages that synthetic checks measured on status page components."""
 
-from datetime import datetime
-
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
 
-from apps.health.samples import is_stale
 from apps.incidents.models import ImpactLevel
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
@@ -52,7 +49,3 @@ class Outage(OrganisationRow):
                 name="one_ongoing_outage_per_environment",
             ),
         ]
-
-    def is_current(self, now: datetime) -> bool:
-        """Whether it is ongoing and was checked lately. A stopped worker leaves it ongoing."""
-        return self.is_ongoing and not is_stale(self.environment, self.checked_at, now)

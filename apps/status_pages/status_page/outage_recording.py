@@ -34,7 +34,7 @@ from apps.incidents.models import Incident
 from apps.incidents.page import classify_error_rate
 from apps.status_pages.models import Component, Maintenance, Outage, OutageDecision, OutageDisclosure, StatusPage
 from apps.status_pages.status_page.components import get_published_states
-from apps.status_pages.status_page.outages import load_outages, match_not_public, needs_message_approval
+from apps.status_pages.status_page.outages import is_current, load_outages, match_not_public, needs_message_approval
 from apps.status_pages.updates.incident_status import OUTAGE_STATES
 from apps.status_pages.updates.measured_impact import WORST_FIRST
 from apps.status_pages.updates.unannounced_incidents import match_published
@@ -90,7 +90,7 @@ def _record_outage(environment: Environment) -> None:
     now = database_now()
     outages = Outage.objects.filter(environment=environment, dates=[]).select_for_update()
     latest = outages.order_by("-is_ongoing", "-until", "-since").first()
-    if latest and latest.is_ongoing and not latest.is_current(now):  # nothing is known about the gap
+    if latest and latest.is_ongoing and not is_current(latest, now):  # nothing is known about the gap
         latest.is_ongoing = False
         latest.save(update_fields=["is_ongoing"])
     ongoing = latest if latest and latest.is_ongoing else None

@@ -15,7 +15,7 @@ from apps.accounts.permissions import Principal, filter_by_visibility, get_scope
 from apps.core.locks import advisory_lock
 from apps.status_pages.models import Component, Outage, OutageDisclosure
 from apps.status_pages.status_page.components import HISTORY_PERIOD
-from apps.status_pages.status_page.outages import ReviewedOutage
+from apps.status_pages.status_page.outages import ReviewedOutage, is_current
 from apps.status_pages.status_page.uptime import ComponentRecord, load_public_records
 
 
@@ -59,7 +59,7 @@ def _build_entry(row: ReviewedOutage, component: Component, record: ComponentRec
         row.outage,
         row.decision,
         component,
-        is_current=row.outage.is_current(record.days[-1].until),
+        is_current=is_current(row.outage, record.days[-1].until),
         is_announced=record.is_announced(row.outage),
         needs_review=row.outage in record.unexplained_outages,
         may_review=get_visibility(viewer, DECLARE).includes(get_scope(component.environment)),

@@ -14,6 +14,7 @@ from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.rules import evaluate_policy
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
+from apps.health.samples import is_stale
 from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import Incident, Severity
 from apps.status_pages import events
@@ -58,9 +59,14 @@ def load_outages(outages: QuerySet[Outage]) -> list[ReviewedOutage]:
     return [ReviewedOutage(row, row.decision or _find_incident_decision(row, incidents)) for row in rows]
 
 
+def is_current(outage: Outage, now: datetime) -> bool:
+    """Return whether it is ongoing and was checked lately. A stopped worker leaves it ongoing."""
+    return outage.is_ongoing and not is_stale(outage.environment, outage.checked_at, now)
+
+
 def list_current_outages(environments: Sequence[Environment], now: datetime) -> list[ReviewedOutage]:
     ongoing = load_outages(Outage.objects.filter(environment__in=environments, is_ongoing=True))
-    return [row for row in ongoing if row.outage.is_current(now)]
+    return [row for row in ongoing if is_current(row.outage, now)]
 
 
 def match_not_public() -> Q:
