@@ -83,6 +83,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "get_environment_readiness": "releases:service",
     "check_environment_readiness": "readiness:check",
     "override_readiness_requirement": "readiness:override",
+    "name_fix": "POST readiness:fix",
     "reserve_environment": "deployments:reserve",
     "delete_reservation": "deployments:release_reservation",
     "create_reservation_request": "deployments:request_handover",
