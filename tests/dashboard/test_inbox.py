@@ -208,7 +208,9 @@ def test_task_follows_its_incident_into_a_merge(incident, commander, engineer):
 
     merge(duplicate, incident, by=commander)
 
-    assert load_inbox(engineer).tasks[0].url == item.get_absolute_url()
+    assert (
+        load_inbox(engineer).tasks[0].url == f"{incident.get_absolute_url()}?tab=follow-ups&at={item.pk}#item-{item.pk}"
+    )
 
 
 def test_each_change_reloads_open_overviews(incident, engineer):
