@@ -82,7 +82,8 @@ def test_page_is_handled_within_the_budget_of_pages_and_taps(settings, scenario,
         phone.tap("link", "Post update")
         phone.tap("textbox", "Message").fill(UPDATE_TEXT)
         expect(page.get_by_role("link", name="Post update")).to_have_count(0)  # it could be mistaken for the button
-        phone.tap("button", "Post update")
+        with page.expect_navigation():  # the stream can show the update before the page reloads
+            phone.tap("button", "Post update")
         expect(page.locator("#timeline")).to_contain_text(UPDATE_TEXT, timeout=LIVE_TIMEOUT_MS)
         phone.tap("link", "Resolve incident")
         expect(page.get_by_role("button", name="Resolve incident")).to_be_in_viewport(timeout=LIVE_TIMEOUT_MS)

@@ -306,7 +306,7 @@ def _list_losses(review: PlanReview, window_start: datetime | None) -> Iterator[
             if preview["can_undo"]:
                 detail += f" {preview['safety_copy']}"
         elif window_start and item is losses[-1]:  # a statement can name another start, so only give the fact
-            detail = f"The oldest reverted release was deployed {timezone.localtime(window_start):%-d %b, %H:%M %Z}."
+            detail = f"Reverts releases since {timezone.localtime(window_start):%-d %b, %H:%M %Z}."
         yield Risk(RiskRank.DATA_LOSS, item.text, detail, accept_value=item.value)
 
 

@@ -51,7 +51,7 @@ def test_approval_shows_the_loss_window_of_all_reverted_releases(scenario: Scena
     scenario.bad.losses = ["New links stop working"]
     scenario.bad.save()
     rollback = scenario.propose(ONLY_HOSTING)
-    assert "The oldest reverted release was deployed" in render_panel(scenario.ava, rollback)
+    assert "Reverts releases since" in render_panel(scenario.ava, rollback)
     assert get_loss_window_start(rollback) == scenario.bad.deployed_at
 
     earlier = Deployment.objects.create(
