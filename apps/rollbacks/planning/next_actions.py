@@ -15,7 +15,7 @@ from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 NEXT_ACTION_FINDING_CODE = "next_action"
 SUBJECTS = {
     NextAction.GIT_DEPLOY: "deploying from Git",
-    NextAction.CLI_DEPLOY: "deploying from the CLI",
+    NextAction.CLI_DEPLOY: "deploying from the command line",
     NextAction.SECRET_CHANGE: "changing a secret",
     NextAction.SCALE_UP: "scaling up",
 }

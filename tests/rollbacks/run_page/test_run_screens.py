@@ -268,7 +268,7 @@ def test_rollback_is_rejected_and_retried_on_the_incident_page(scenario: Scenari
 def test_next_action_warning_fits_the_first_screen(scenario: Scenario, page: Page) -> None:
     hosted = HostedIncident("netlify", scenario.outside)
     rollback = hosted.propose('name: Roll back, use: hosting.rollback, with: {deployment: "{target.reference}"}')
-    warning = page.get_by_text("deploying from the CLI fails").locator("visible=true")
+    warning = page.get_by_text("deploying from the command line fails").locator("visible=true")
     open_as(page, hosted.approver, rollback.get_absolute_url())
     assert_first_screen(page, warning)
     page.set_viewport_size(PHONE_SCREEN)
