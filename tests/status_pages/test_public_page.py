@@ -9,6 +9,7 @@ import pytest
 from django.urls import reverse
 from playwright.sync_api import expect
 
+from apps.accounts.permission_codes import ADMINISTER, SEE
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
@@ -19,6 +20,7 @@ from apps.status_pages.status_page import public_page
 from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.unannounced_incidents import mark_not_public
 from tests.accounts.browser import localhost_site, open_page
+from tests.accounts.support.scoped_permissions import grant
 from tests.communications.support.public import PAGE, amy, create_probe_round, open_status_page
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
@@ -200,6 +202,25 @@ def test_api_updates_status_page_settings(client, api_client_for, amy, environme
         client.put("/api/v1/status-page", invalid_payload, content_type="application/json", headers=headers).status_code
         == 422
     )
+
+
+def test_api_omits_and_keeps_components_that_the_administrator_cannot_see(
+    client, api_client_for, amy, open_status_page, environment
+):
+    visible = EnvironmentFactory(service=ServiceFactory(organisation=environment.organisation))
+    Component.objects.create(organisation=visible.organisation, environment=visible, name="Exports", position=2)
+    role = amy.roles.get()
+    role.permission_codes = [ADMINISTER]
+    role.save()
+    grant(role, SEE, service=visible.service)
+    headers = api_client_for(amy, ("read", "admin")).headers
+
+    components = client.get("/api/v1/status-page", headers=headers).json()["components"]
+    payload = {"open": True, "components": components}
+    response = client.put("/api/v1/status-page", payload, content_type="application/json", headers=headers)
+
+    assert components == response.json()["components"] == {str(visible.pk): "Exports"}
+    assert set(Component.objects.values_list("name", flat=True)) == {"The portal", "Exports"}
 
 
 @pytest.mark.slow

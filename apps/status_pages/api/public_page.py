@@ -37,15 +37,15 @@ class StatusPageSettings(rest_api.Body):
 
 @router.get("/status-page", response=StatusPageResponse, summary="Get status page settings")
 def get_status_page(request: Request) -> StatusPageResponse:
-    """`url` is the page's public URL, available while `open` is true."""
+    """`url` is the page's public URL, available while `open` is true. `components` has those that you can see."""
     may(request.actor, ADMINISTER).raise_if_denied()
-    return StatusPageResponse.from_model(request.organisation)
+    return StatusPageResponse.from_model(request.organisation, request.actor)
 
 
 @router.put("/status-page", response=StatusPageResponse, summary="Update status page settings")
 @with_edit_lock
 def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageResponse:
-    """Replaces the configuration, except for the logo. Idempotent."""
+    """Replaces the configuration, except for the logo and the components that you cannot see. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)
     component_names = {}
     for environment_id, name in body.components.items():
@@ -67,7 +67,7 @@ def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageRes
         email_connection=email_connection,
         shows_outages=body.show_outages,
     )
-    return StatusPageResponse.from_model(request.organisation)
+    return StatusPageResponse.from_model(request.organisation, request.actor)
 
 
 @router.post("/status-page/logo", response=StatusPageResponse, summary="Upload the status page logo")
@@ -80,7 +80,7 @@ def upload_status_page_logo(
     rest_api.require_scope(request, rest_api.ADMIN)
     content = logo.read(MAX_LOGO_BYTES + 1) if logo else b""  # one extra byte, to detect an oversized file
     set_logo(request.organisation, content, by=request.actor)
-    return StatusPageResponse.from_model(request.organisation)
+    return StatusPageResponse.from_model(request.organisation, request.actor)
 
 
 @router.delete("/status-page/logo", response={204: None}, summary="Remove the status page logo")

@@ -11,6 +11,7 @@ from django.utils import timezone
 from pydantic import Field
 
 from apps.accounts.models import Organisation
+from apps.accounts.permissions import Principal
 from apps.status_pages.models import Link, Maintenance, PendingUpdate, Subscription, Update
 from apps.status_pages.public_urls import get_page_url, get_public_origin
 from apps.status_pages.removed_references import get_maintenance_warning
@@ -165,8 +166,8 @@ class StatusPageResponse(ResponseSchema):
     url: str
 
     @classmethod
-    def from_model(cls, organisation: Organisation) -> Self:
-        page, component_names = public_page.get_configuration(organisation)
+    def from_model(cls, organisation: Organisation, viewer: Principal) -> Self:
+        page, component_names = public_page.get_configuration(organisation, viewer)
         logo_path = get_logo_path(organisation)
         return cls(
             open=page.open,

@@ -287,10 +287,10 @@ class PageConfiguration(NamedTuple):
     component_names: dict[UUID, str]
 
 
-def get_configuration(organisation: Organisation) -> PageConfiguration:
-    """Return the stored configuration, or that of an unsaved, closed page."""
+def get_configuration(organisation: Organisation, viewer: Principal) -> PageConfiguration:
+    """Return the stored configuration, or that of an unsaved, closed page, with the components that `viewer` sees."""
     page = StatusPage.objects.filter(organisation=organisation).first() or StatusPage(organisation=organisation)
-    components = Component.objects.active().filter(organisation=organisation)
+    components = Component.objects.active().filter(environment__in=filter_visible_to(Environment.objects.all(), viewer))
     return PageConfiguration(page, {component.environment_id: component.name for component in components})
 
 

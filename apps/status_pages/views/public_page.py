@@ -129,7 +129,7 @@ def public_logo(request: HttpRequest, slug: str) -> HttpResponse:
 def edit_page(request: Request) -> HttpResponse:
     """Open or close the status page and choose its components."""
     may(request.person, ADMINISTER).raise_if_denied()
-    page, component_names = public.get_configuration(request.organisation)
+    page, component_names = public.get_configuration(request.organisation, request.person)
     environments = public.list_eligible_environments(request.person)
     # Environments that are already on the status page come first.
     listed_first = sorted(environments, key=lambda environment: environment.pk not in component_names)
