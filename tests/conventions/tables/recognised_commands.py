@@ -45,5 +45,5 @@ def format_example(declaration: Declaration) -> str:
 
 
 TABLES = (
-    GeneratedTable("docs/reference/recognised-commands.md", "recognised-commands", build_recognised_commands_table),
+    GeneratedTable("docs/configure/import-a-runbook.md", "recognised-commands", build_recognised_commands_table),
 )
