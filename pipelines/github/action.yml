@@ -114,8 +114,10 @@ runs:
         sys.exit(0 if is_down else 1)
         EOF
         }
-        curl --fail --silent --show-error --retry 3 --retry-connrefused --max-time 30 --output "$client" "${PORTAL_URL%/}/rollback-portal.pyz" || {
+        # Without --location, curl saves a redirect's body, and an empty one would pass the gate.
+        curl --fail --location --max-redirs 0 --silent --show-error --retry 3 --retry-connrefused --max-time 30 --output "$client" "${PORTAL_URL%/}/rollback-portal.pyz" || {
           status=$?
+          if [ "$status" = 47 ]; then echo "The portal redirects. Set the url input to its final address." >&2; exit 1; fi
           [[ "$IF_UNREACHABLE" = continue && "$DO" =~ ^(gate|register|smoke-test)$ ]] || exit "$status"
           is_unreachable || exit "$status"
           if [ "$DO" = smoke-test ]; then

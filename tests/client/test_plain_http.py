@@ -15,6 +15,7 @@ from rollback_portal.instance.data_dir import ROOT
 from tests.support.servers import LocalHTTPServer
 
 DOWNLOAD_EXIT_CODE = 77
+TEMPLATES = ["github/action.yml", "github/playbooks/action.yml", "gitlab.yml", "gitlab-playbooks.yml"]
 CASES = [
     ("https://portal.example", "", True),
     ("HTTPS://portal.example/portal/", "", True),
@@ -43,15 +44,17 @@ def test_cli_checks_the_url(url: str, allow_http: str, is_accepted: bool, monkey
             from_environment()
 
 
-@pytest.mark.parametrize(
-    "name", ["github/action.yml", "github/playbooks/action.yml", "gitlab.yml", "gitlab-playbooks.yml"]
-)
-def test_template_checks_the_url_before_the_download(name: str, tmp_path: Path) -> None:
+def read_template(name: str) -> tuple[str, str]:
+    """Return the shell and the script that downloads the CLI."""
     template = yaml.safe_load((ROOT / "pipelines" / name).read_text())
     if name.startswith("github"):
-        shell, script = "bash", template["runs"]["steps"][0]["run"]
-    else:
-        shell, script = "sh", "\n".join(next(iter(template.values()))["before_script"])
+        return "bash", template["runs"]["steps"][0]["run"]
+    return "sh", "\n".join(next(iter(template.values()))["before_script"])
+
+
+@pytest.mark.parametrize("name", TEMPLATES)
+def test_template_checks_the_url_before_the_download(name: str, tmp_path: Path) -> None:
+    shell, script = read_template(name)
     stubs = "".join(f"{program}() {{ exit {DOWNLOAD_EXIT_CODE}; }}\n" for program in ("curl", "python3"))
     env = {"PATH": os.environ["PATH"], "DO": "check", "STRICT": "false", "PUBLISH": "false"}
     for url, allow_http, is_accepted in CASES:
@@ -67,19 +70,20 @@ class RedirectingHandler(BaseHTTPRequestHandler):
         self.end_headers()
 
 
-@pytest.mark.parametrize("name", ["gitlab.yml", "gitlab-playbooks.yml"])
-def test_gitlab_template_follows_no_redirect(name: str, tmp_path: Path) -> None:
-    template = yaml.safe_load((ROOT / "pipelines" / name).read_text())
-    script = "\n".join(["sleep() { :; }", *next(iter(template.values()))["before_script"]])
+@pytest.mark.parametrize("name", TEMPLATES)
+def test_template_fails_on_a_redirect(name: str, tmp_path: Path) -> None:
+    shell, script = read_template(name)
     (tmp_path / "python3").symlink_to(sys.executable)
     env = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     env |= {"PORTAL_IF_UNREACHABLE": "continue", "PORTAL_SKIPPABLE_COMMAND": "gate"}
+    env |= {"IF_UNREACHABLE": "continue", "DO": "check" if "playbooks" in name else "gate"}
+    env |= {"RUNNER_TEMP": str(tmp_path), "STRICT": "false", "PUBLISH": "false"}
     with LocalHTTPServer(("127.0.0.1", 0), RedirectingHandler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         env["PORTAL_URL"] = f"http://127.0.0.1:{server.server_port}"
-        command = ["sh", "-e", "-c", script.replace("/tmp/", f"{tmp_path}/")]
+        command = [shell, "-e", "-c", "sleep() { :; }\n" + script.replace("/tmp/", f"{tmp_path}/")]
         process = subprocess.run(command, env=env, capture_output=True, text=True)
         server.shutdown()
     assert process.returncode == 1
-    assert "Set PORTAL_URL" in process.stderr
+    assert "final address" in process.stderr
     assert not (tmp_path / "rollback-portal.pyz").exists()

@@ -54,7 +54,12 @@ runs:
           case "$flag" in true | false) ;; *) echo "Invalid strict or publish input: expected true or false."; exit 2 ;; esac
         done
         client="$RUNNER_TEMP/rollback-portal.pyz"
-        curl --fail --silent --show-error --retry 3 --output "$client" --url "${PORTAL_URL%/}/rollback-portal.pyz"
+        # Without --location, curl saves a redirect's body, and an empty one would pass the check.
+        curl --fail --location --max-redirs 0 --silent --show-error --retry 3 --output "$client" --url "${PORTAL_URL%/}/rollback-portal.pyz" || {
+          status=$?
+          if [ "$status" = 47 ]; then echo "The portal redirects. Set the url input to its final address." >&2; exit 1; fi
+          exit "$status"
+        }
         options=()
         if [ "$DO" = check ]; then
           if [ "$STRICT" = true ]; then options+=(--strict); fi
