@@ -140,6 +140,14 @@ def test_page_records_a_reversal_and_shows_when_it_lapses(unconnected_shop, envi
     assert "This has lapsed" in browser.get(reverse("schema:detail", args=args)).text
 
 
+@pytest.mark.parametrize(("role", "may_open"), [("security-specialist", True), ("stakeholder", False)])
+def test_service_page_links_to_the_schema_for_those_who_may_open_it(environment, role, may_open):
+    browser = sign_in(PersonFactory(organisation=environment.organisation, roles=[role]))
+    url = reverse("schema:detail", args=[environment.service.slug, environment.name])
+    assert (browser.get(url).status_code == 200) is may_open
+    assert (url in browser.get(f"/services/{environment.service.slug}/").text) is may_open
+
+
 def test_pipeline_cannot_clear_the_risk(unconnected_shop, environment, target, pipeline):
     assert record(pipeline, environment).status_code == 403
     for version, migrations in [("v2", [ADDITIVE]), ("v1", [DESTRUCTIVE]), ("v1", [ADDITIVE])]:
