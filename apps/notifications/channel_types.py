@@ -36,7 +36,7 @@ CHANNEL_TYPES: dict[str, ChannelType] = {
     "ntfy": ChannelType("ntfy", AddressType.DEVICE, Ntfy),
     "pushover": ChannelType("Pushover", AddressType.DEVICE, Pushover),
     PersonalChannel.CHAT: ChannelType("Chat direct messages", AddressType.CHAT_ACCOUNT),
-    PersonalChannel.TEXT: ChannelType("SMS (overdue P0 and P1 approvals)", AddressType.PHONE_NUMBER),
-    PersonalChannel.CALL: ChannelType("Phone calls (overdue P0 and P1 approvals)", AddressType.PHONE_NUMBER),
+    PersonalChannel.TEXT: ChannelType("SMS (urgent messages only)", AddressType.PHONE_NUMBER),
+    PersonalChannel.CALL: ChannelType("Phone calls (urgent messages only)", AddressType.PHONE_NUMBER),
 }
 PUSH_APPS = {kind: channel_type.app for kind, channel_type in CHANNEL_TYPES.items() if channel_type.app}

@@ -56,8 +56,7 @@ class PreStartHooks:
         """Raise JobRejectedError if hooks that are a risk were not in the plan that has these tokens."""
         if services := [service for service in self.risky_services if self.tokens[service] not in tokens]:
             raise JobRejectedError(
-                f"The pre_start hooks of {join_names(services)} were not reviewed. Plan the rollback again. With a "
-                "portal before 0.10.0, roll back on the server instead."
+                f"The pre_start hooks of {join_names(services)} were not reviewed. Plan the rollback again."
             )
 
     def list_risks(self) -> list[str]:
