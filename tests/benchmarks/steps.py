@@ -85,13 +85,14 @@ def p95(samples: list[float]) -> float:
 
 def format_table(timings: dict[str, StepTimings]) -> str:
     """Format the comparison. Celery's CPU time is omitted because the work happens in its worker."""
+    baseline = timings["dbos-never-twice"]
     lines = [
-        "| milliseconds per step | median | p95 | ratio to DBOS | CPU time | ratio to DBOS |",
+        "| milliseconds per step | median | p95 | ratio to at-most-once DBOS | CPU time | CPU ratio |",
         "|---|---|---|---|---|---|",
     ]
     for name, title in NAMES.items():
         wall, cpu = median(timings[name].wall), median(timings[name].cpu_seconds)
-        wall_ratio, cpu_ratio = wall / median(timings["dbos"].wall), cpu / median(timings["dbos"].cpu_seconds)
+        wall_ratio, cpu_ratio = wall / median(baseline.wall), cpu / median(baseline.cpu_seconds)
         cpu_cells = f"{cpu:.2f} | {cpu_ratio:.2f}" if name != "celery" else "– | –"
         lines.append(f"| {title} | {wall:.2f} | {p95(timings[name].wall):.2f} | {wall_ratio:.2f} | {cpu_cells} |")
     return "\n".join(lines)
