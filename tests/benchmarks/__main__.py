@@ -20,7 +20,10 @@ def _run_steps(stack: BenchmarkStack, args: Args) -> None:
 
 
 def _run_profile(stack: BenchmarkStack, args: Args) -> None:
-    subprocess.run([sys.executable, "-m", "tests.benchmarks.cost"], env=stack.env, check=True)
+    _set_up_django()
+    from tests.benchmarks import cost
+
+    cost.print_profile(args.steps or 30)
 
 
 def _run_approval(stack: BenchmarkStack, args: Args) -> None:

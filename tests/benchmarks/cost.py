@@ -20,10 +20,10 @@ from typing import Any
 
 from django.db import connection
 
+from apps.rollbacks.engine import loop
 from apps.timeline.audit.batch import Batch, Statement
 from apps.timeline.audit.pipeline import TransactionPipeline
-
-STEPS = 30
+from tests.benchmarks.world import Team
 
 
 class QueryProfiler:
@@ -142,18 +142,10 @@ def _profile_call(run: Callable[[], None], rows: int) -> str:
     return out.getvalue()
 
 
-def main() -> None:
+def print_profile(steps: int) -> None:
     """Print the cost of one rollback, per step."""
-    import django
-
-    django.setup()
-    from apps.rollbacks.engine import loop
-    from tests.benchmarks import noop
-    from tests.benchmarks.world import Team
-
-    noop.register()
     team = Team.make()
-    revision = team.playbook(STEPS)
+    revision = team.playbook(steps)
 
     def create_approved_rollback() -> Any:
         rollback = team.propose(revision)
@@ -165,7 +157,7 @@ def main() -> None:
     python_cpu, postgres_cpu = time.process_time(), _get_postgres_cpu_seconds()
     for rollback in rollbacks:
         loop.advance(rollback.pk)
-    ms_per_step = 1000 / (len(rollbacks) * STEPS)
+    ms_per_step = 1000 / (len(rollbacks) * steps)
     python_cpu = (time.process_time() - python_cpu) * ms_per_step
     postgres_cpu = (_get_postgres_cpu_seconds() - postgres_cpu) * ms_per_step
     print(f"CPU time per step: {python_cpu:.1f} ms in Python, {postgres_cpu:.1f} ms in Postgres")
@@ -173,13 +165,9 @@ def main() -> None:
     started_at = time.perf_counter()
     with cost.counting():
         loop.advance(rollback.pk)
-    print(f"{(time.perf_counter() - started_at) * 1000 / STEPS:.1f} ms per step while counting\n")
-    print(cost.format_table(STEPS))
+    print(f"{(time.perf_counter() - started_at) * 1000 / steps:.1f} ms per step while counting\n")
+    print(cost.format_table(steps))
     rollback = create_approved_rollback()
     print(_profile_call(lambda: loop.advance(rollback.pk), 40))
     rollback.refresh_from_db()
     assert rollback.state == "succeeded", rollback.state
-
-
-if __name__ == "__main__":
-    main()
