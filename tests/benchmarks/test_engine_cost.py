@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
+from unittest import mock
 
 import pytest
 from django.db import connections
@@ -13,12 +15,15 @@ from apps.playbooks.definition import catalogue
 from apps.providers import registry
 from apps.rollbacks.engine import loop
 from apps.rollbacks.engine.worker import Poller, list_due_run_ids
+from apps.rollbacks.lease import snapshot
+from apps.rollbacks.planning import plan_types
 from tests.benchmarks import approval, hundred, noop
 from tests.benchmarks.cost import QueryProfiler
 from tests.benchmarks.world import Team
 
 COMMITS_PER_STEP = 3  # intent, outcome and verification
 STATEMENTS_PER_STEP = 12
+SNAPSHOTS_PER_STEP = 4  # pending, running, verifying and succeeded
 
 
 @pytest.fixture
@@ -56,6 +61,24 @@ def test_commits_and_statements_per_step_are_constant(team: Team) -> None:
     statements = (long.statements.total() - short.statements.total()) / extra_steps
     assert commits == COMMITS_PER_STEP
     assert statements == STATEMENTS_PER_STEP
+
+
+def test_snapshots_and_plan_parses_per_step_are_constant(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(noop.Noop, "actions", (replace(noop.Noop.actions[0], changes_release=True),))
+    _clear_provider_caches()
+    snapshot_counts, parse_counts = [], []
+    for steps in (2, 8):
+        rollback = team.propose(team.playbook(steps))
+        team.approve(rollback)
+        with (
+            mock.patch.object(snapshot, "_snapshot_step", wraps=snapshot._snapshot_step) as snapshot_step,
+            mock.patch.object(plan_types, "parse_plan", wraps=plan_types.parse_plan) as parse_plan,
+        ):
+            loop.advance(rollback.pk)
+        snapshot_counts.append(snapshot_step.call_count)
+        parse_counts.append(parse_plan.call_count)
+    assert (snapshot_counts[1] - snapshot_counts[0]) / (8 - 2) == SNAPSHOTS_PER_STEP
+    assert parse_counts[0] == parse_counts[1]
 
 
 def test_last_approval_stays_within_its_statements_and_commits(team: Team) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from apps.rollbacks.engine.decisions import AskOperator, BeginStep, Decision, Send
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.plan_types import StepSpec, load_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
 from apps.rollbacks.planning.release_gate import get_freeze_refusal, list_deployment_freezes
 
 FROZEN_MESSAGE = (
@@ -21,14 +21,14 @@ def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
     step = leased_run.planned_steps[decision.position]
     if isinstance(decision, BeginStep) and not step.is_manual_action:
         return decision
-    if is_step_frozen(leased_run.rollback, step.spec):
+    if is_step_frozen(leased_run.rollback, leased_run.plan, step.spec):
         return AskOperator(decision.position, FROZEN_MESSAGE)
     return decision
 
 
-def is_step_frozen(run: Rollback, spec: StepSpec) -> bool:
+def is_step_frozen(run: Rollback, plan: PlanDocument, spec: StepSpec) -> bool:
     may_deploy = spec.get("changes_release", False) and "turns_off" not in spec
-    return may_deploy and "new_release" in load_plan(run) and _is_frozen(run)
+    return may_deploy and "new_release" in plan and _is_frozen(run)
 
 
 def _is_frozen(run: Rollback) -> bool:

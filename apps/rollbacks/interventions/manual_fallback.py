@@ -14,6 +14,7 @@ from apps.rollbacks.interventions.requests import retry_may_duplicate
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import CredentialsReplacedError, load_planned_steps
 from apps.rollbacks.planning.manual_instructions import build_action_instructions
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import STUCK_STEP_STATES, StepKind
 
 
@@ -25,7 +26,7 @@ def get_manual_fallback(rollback: Rollback, step: Step, person: Person) -> str:
     if rollback.compensating or not needs_decision(rollback, step) or not permissions.may_operate(person, rollback):
         return ""
     planned_step = load_planned_steps(rollback)[step.position]
-    if retry_may_duplicate(rollback, step) or is_step_frozen(rollback, planned_step.spec):
+    if retry_may_duplicate(rollback, step) or is_step_frozen(rollback, load_plan(rollback), planned_step.spec):
         return ""
     try:
         manual_actions.require_startable(rollback, planned_step)

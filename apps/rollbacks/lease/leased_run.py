@@ -11,8 +11,9 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import datetime
+from functools import cached_property
 from itertools import count
-from typing import Any, NoReturn
+from typing import Any, NamedTuple, NoReturn
 
 from django.db import DatabaseError, connection
 
@@ -38,11 +39,19 @@ from apps.rollbacks.lease.optimistic_writes import (
 from apps.rollbacks.lease.snapshot import RunSnapshot, StepSnapshot, build_snapshot
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
+from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.states import APPLIED_STATES, DONE_STEP_STATES
 from apps.timeline.audit import Batch, TransactionPipeline, atomic_batch, collect
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCause
 
 RELATED = ("plan", "incident", "service", "target", "environment", "approval_request")  # needed throughout every run
+
+
+class CachedStep(NamedTuple):
+    """A step's snapshot, and the values that its model instance had when the snapshot was taken."""
+
+    snapshot: StepSnapshot
+    field_values: dict[str, object]
 
 
 class LeasedRun:
@@ -60,7 +69,7 @@ class LeasedRun:
         # Cached rows and values derived from them.
         self.steps: dict[int, Step] = {}
         self.attempts: list[Attempt] = []
-        self._finished_snapshots: dict[int, StepSnapshot] = {}
+        self._cached_steps: dict[int, CachedStep] = {}
         self._loaded_version: int | None = None  # the run's count of operator decisions when the rows were loaded
         self._last_write_at: datetime | None = None  # cleared by the next read
         self._line_numbers: Iterator[int] = count(1)  # next log line numbers
@@ -83,6 +92,10 @@ class LeasedRun:
     def __exit__(self, *_: object) -> None:
         with self._exit_stack:
             self.flush()
+
+    @cached_property
+    def plan(self) -> PlanDocument:
+        return load_plan(self.rollback)
 
     def refresh(self) -> datetime:
         """Reload mutable state and return the database time. Raises `LeaseLostError` if another worker took over."""
@@ -270,17 +283,22 @@ class LeasedRun:
             journal.write(self.rollback, position, self._line_numbers)
 
     def snapshot(self) -> RunSnapshot:
-        """Return an immutable snapshot for the scheduler. Snapshots of finished steps are cached."""
+        """Return an immutable snapshot for the scheduler. Snapshots of finished and unchanged steps are reused."""
         if self.rollback.compensating:  # the run is undoing its steps, so finished ones can change again
-            self._finished_snapshots = {}
-        cached = self._finished_snapshots  # by step position
+            self._cached_steps = {}
+        attempted_positions = {attempt.position for attempt in self.attempts}
+        cached = {
+            position: snapshot
+            for position, (snapshot, field_values) in self._cached_steps.items()
+            if snapshot.state in DONE_STEP_STATES
+            or (position not in attempted_positions and field_values == vars(self.steps[position]))
+        }
         uncached_steps = [step for position, step in self.steps.items() if position not in cached]
         uncached_attempts = [attempt for attempt in self.attempts if attempt.position not in cached]
         run_snapshot = build_snapshot(self.rollback, self.planned_steps, uncached_steps, uncached_attempts, cached)
-        # Update the cache for the next call.
-        self._finished_snapshots = {
-            step.position: step for step in run_snapshot.steps if step.state in DONE_STEP_STATES
-        }
+        for step in run_snapshot.steps:
+            if step.position not in cached:
+                self._cached_steps[step.position] = CachedStep(step, vars(self.steps[step.position]).copy())
         return run_snapshot
 
     def get_access(self, planned_step: PlannedStep) -> ConnectionConfig:
@@ -351,5 +369,5 @@ class LeasedRun:
         if self._loaded_version != decision_count:
             self.steps = {step.position: step for step in Step.objects.filter(rollback_id=self.rollback.pk)}
             self.attempts = list(Attempt.objects.filter(rollback_id=self.rollback.pk).order_by("number"))
-            self._finished_snapshots = {}
+            self._cached_steps = {}
             self._loaded_version = decision_count
