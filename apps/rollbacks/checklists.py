@@ -34,7 +34,7 @@ from apps.rollbacks.planning.proposal_input import build_checklist_values, load_
 from apps.rollbacks.states import FINAL_STATES, StepKind, StepState
 from apps.rollbacks.undone_steps import list_compensated_names
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.consumers import event_handler
+from apps.timeline.consumers import event_batch_handler, event_handler
 from apps.timeline.models import Event
 
 
@@ -124,17 +124,20 @@ def _get_verified_steps(run_id: UUID) -> dict[str, Step]:
     return {step.name: step for step in steps if step.name not in unverified_names}
 
 
-@event_handler("check off verified items", events.STEP_SUCCEEDED, events.MANUAL_STEP_COMPLETED)
-def check_off_verified_items(event: Event) -> None:
+@event_batch_handler("check off verified items", events.STEP_SUCCEEDED, events.MANUAL_STEP_COMPLETED)
+def check_off_verified_items(batch: Sequence[Event]) -> None:
     """Check off the items that opened before the step that verifies them had run."""
-    run_id = UUID(event.subject_id)
-    items = Item.objects.filter(checklist__rollback_id=run_id, kind=ItemKind.STEP, state=OPEN)
-    if not items.exists():
-        return
-    for name, step in _get_verified_steps(run_id).items():
-        reason = f"Step {step.position} succeeded."
-        finished_at = step.finished_at or event.occurred_at
-        lifecycle.close_automatically(items.filter(reference=name), reason=reason, occurred_at=finished_at)
+    latest_event_by_run = {UUID(event.subject_id): event for event in batch}
+    for run_id, event in latest_event_by_run.items():
+        items = Item.objects.filter(checklist__rollback_id=run_id, kind=ItemKind.STEP, state=OPEN)
+        names = set(items.values_list("reference", flat=True))
+        if not names:
+            continue
+        for name, step in _get_verified_steps(run_id).items():
+            if name in names:
+                reason = f"Step {step.position} succeeded."
+                finished_at = step.finished_at or event.occurred_at
+                lifecycle.close_automatically(items.filter(reference=name), reason=reason, occurred_at=finished_at)
 
 
 @event_handler(

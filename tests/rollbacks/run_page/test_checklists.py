@@ -54,7 +54,7 @@ def test_checklists_with_the_same_title_are_completed_through_a_run(scenario):
     assert set(Item.objects.filter(state="done").values_list("text", flat=True)) == {"Call", "Watch"}
 
     set_item_result(Item.objects.get(text="Watch"), by=scenario.rae, result="undone")
-    checklists.check_off_verified_items(run.incident.events.get(kind="rollback.step_succeeded"))
+    checklists.check_off_verified_items([run.incident.events.get(kind="rollback.step_succeeded")])
     confirm(run.revision.playbook, by=PersonFactory(organisation=run.organisation, roles=["reliability-partner"]))
     consume_events()
     assert set(Item.objects.filter(state="open").values_list("text", flat=True)) == {"Watch", "Tidy", "Report"}
