@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, MutableMapping
+from collections.abc import Iterator, MutableMapping, ValuesView
 from functools import cache
 from typing import Generic, Literal, TypeVar
 
@@ -46,6 +46,10 @@ class Registry(MutableMapping[K, V], Generic[K, V]):
 
     def __len__(self) -> int:
         return len(self._load())
+
+    def values(self) -> ValuesView[V]:
+        """Return the dictionary's own view. The inherited one would call `_load()` for every entry."""
+        return self._load().values()
 
     def _load(self) -> dict[K, V]:
         discover(self.module_name)
