@@ -156,7 +156,7 @@ PRODUCTION_ACCOUNT_RELEASED = register_event_kind(
     "production.released",
     "{actor} removed production status from the resources of “{connection}”.",
 )
-FREEZE_CREATED = register_event_kind("freeze.made", "{actor} froze {stops} for {scope}: {reason}")
+FREEZE_CREATED = register_event_kind("freeze.made", "{actor} froze {stops} for {scope}: {reason}", sends_signal=False)
 FREEZE_LIFT_REQUESTED = register_event_kind(
     "freeze.lifting_asked", "{actor} requested to lift the freeze on {stops} for {scope}: {reason}"
 )
@@ -165,7 +165,7 @@ GLOBAL_LIFT_APPROVED = register_event_kind(
     "freeze.global_lift_approved", "Lifting the freeze on {stops} was approved for all organisations.", verbose=True
 )
 FREEZE_SCHEDULED = register_event_kind(
-    "freeze.scheduled", "{actor} scheduled a deployment freeze for {scope} {period}: {reason}"
+    "freeze.scheduled", "{actor} scheduled a deployment freeze for {scope} {period}: {reason}", sends_signal=False
 )
 FREEZE_CANCELLED = register_event_kind(
     "freeze.cancelled", "{actor} cancelled the deployment freeze for {scope} {period}: {reason}"

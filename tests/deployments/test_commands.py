@@ -1,12 +1,14 @@
 """The freeze and unfreeze management commands, for use when the web tier is down."""
 
 from io import StringIO
+from unittest.mock import call, patch
 
 import pytest
 from django.core.management import CommandError, call_command
 
 from apps.accounts.models import Person
 from apps.approvals.models import Vote
+from apps.core import discovery
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.timeline.models import Event
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
@@ -33,6 +35,24 @@ def test_freeze_affects_only_named_environment(production: Environment, ivo: Per
     assert output == "Rollbacks for portal production are frozen.\n"
     assert (is_frozen(production), is_frozen(other)) == (True, False)
     assert Freeze.objects.get().created_by == ivo
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [["--all"], ["--stops", "deployments", "--starts-at", "2099-01-04T18:00", "--ends-at", "2099-01-05T18:00"]],
+)
+def test_freeze_does_not_load_registrations(
+    production: Environment, ivo: Person, django_capture_on_commit_callbacks, arguments: list[str]
+) -> None:
+    """They import most of the application, which would delay the freeze of every organisation after the first."""
+    discovery.discover.cache_clear()
+    with (
+        patch.object(discovery, "autodiscover_modules", wraps=discovery.autodiscover_modules) as autodiscover,
+        django_capture_on_commit_callbacks(execute=True),
+    ):
+        run_command("freeze", "--user", ivo.email, *arguments)
+    assert Freeze.objects.exists()
+    assert call("registrations") not in autodiscover.mock_calls
 
 
 def test_unfreeze_requires_two_people(production: Environment, ivo: Person, ada: Person) -> None:

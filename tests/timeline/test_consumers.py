@@ -14,6 +14,7 @@ from apps.portal.monitoring.doctor.engine import check_event_handlers
 from apps.timeline import audit_log, consumers
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import EventHandler, consume_events, retry_failed_events
+from apps.timeline.event_kinds import EVENT_KINDS
 from apps.timeline.models import EventCursor, FailedEvent
 from tests.accounts.factories import OrganisationFactory
 from tests.support.migrations import run_migration_sql, run_sql
@@ -73,6 +74,12 @@ def test_signal_only_makes_an_eager_handler_run_sooner(transactional_db, organis
     assert get_letters(organisation) == ("" if is_lost else "ab")
     consume_events()
     assert get_letters(organisation) == "ab"
+
+
+def test_every_kind_with_an_eager_handler_sends_the_signal():
+    eager_kinds = {kind for handler in consumers.HANDLERS.values() if handler.is_eager for kind in handler.kinds}
+    assert eager_kinds
+    assert [kind for kind in eager_kinds if not EVENT_KINDS[kind].sends_signal] == []
 
 
 def test_eager_handler_catches_up_on_events_whose_signal_was_lost(

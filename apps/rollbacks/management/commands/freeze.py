@@ -63,7 +63,8 @@ class Command(BaseCommand):
             self.stdout.write(f"ID: {freeze.pk}")
             return
         self.stdout.write(f"{freeze.stops.capitalize()} for {format_scope(freeze)} are frozen.")
-        self._report_blocked_runs(freeze)
+        if freeze.stops == "rollbacks":
+            self._report_blocked_runs(freeze)
 
     def _report_blocked_runs(self, freeze: Freeze) -> None:
         # Imported late, so that the kill switch takes effect without waiting for the planner to load.
