@@ -1,8 +1,8 @@
 """Runs a worker's periodic tasks, each in its own thread so that a slow task delays no other.
 
 One more thread evaluates the due conditions, in one statement for all tasks with the same interval. A task is skipped
-only on a negative result: if the check fails or is late, the task runs. A task that is woken evaluates its own
-conditions, without waiting for that thread.
+only on a negative result: if the check fails or is late, the task runs. Its thread sleeps while it is skipped. A task
+that is woken evaluates its own conditions, without waiting for the check.
 """
 
 from __future__ import annotations
@@ -40,6 +40,7 @@ class TaskRunner:
         self.was_woken = False
         self.interrupt = threading.Event()
         self.due_query = DueQuery([task.due_conditions])
+        self.next_idle_run_at = self._get_next_idle_run_time()
 
     def wake(self) -> None:
         """Look for work now. A running task looks while it waits for outside calls, and again after it returns."""
@@ -50,7 +51,8 @@ class TaskRunner:
     def report_check(self, is_due: bool) -> None:
         """Hand over the result of the due conditions. It is discarded if the task is running."""
         self.is_due = is_due
-        self.checked.set()
+        if is_due or self.task.tracker.failures or self._needs_idle_run():
+            self.checked.set()
 
     def run(self) -> None:
         """Call the task repeatedly until the worker stops."""
@@ -74,27 +76,28 @@ class TaskRunner:
         return self.task.interval_seconds
 
     def _run_when_due(self) -> None:
-        """Call the task whenever a check finds that it may have work, or the DueCheck thread is late."""
-        next_idle_run_at = self._get_next_idle_run_time()
+        """Call the task whenever a check reports that it may have work."""
         while not self.stopping.is_set():
             # DueCheck stores its result in `self.is_due`, then sets the `checked` event.
-            check_arrived = self.was_woken or self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
+            if not self.was_woken:
+                self.checked.wait()
             if self.task.wake_on and self.was_woken:
                 is_due = self._check_after_wake_up(self.task.wake_on)
             else:
                 is_due = self.is_due
             if self.stopping.is_set():
                 return
-            has_failures = bool(self.task.tracker.failures)
-            may_have_work = is_due or has_failures or not check_arrived
-            # As a safety net, most tasks also run occasionally when they do not appear to be due.
-            needs_idle_run = time.monotonic() >= next_idle_run_at
-            if may_have_work or needs_idle_run:
+            may_have_work = is_due or bool(self.task.tracker.failures)
+            if may_have_work or self._needs_idle_run():
                 did_work = self._call()
                 if did_work and not may_have_work:
                     logger.warning("Periodic task “%s” found work that its due conditions missed.", self.task.name)
-                next_idle_run_at = self._get_next_idle_run_time()
+                self.next_idle_run_at = self._get_next_idle_run_time()
             self.checked.clear()
+
+    def _needs_idle_run(self) -> bool:
+        """As a safety net, most tasks also run occasionally when they do not appear to be due."""
+        return time.monotonic() >= self.next_idle_run_at
 
     def _check_after_wake_up(self, topic: Topic) -> bool:
         """Wait for the topic's delay, and return whether the task may have work."""
@@ -135,11 +138,20 @@ class DueCheck:
         self.runners = runners
         self.query = DueQuery([runner.task.due_conditions for runner in runners])
         self.next_at = 0.0
+        self.reported_at = time.monotonic()
+
+    @property
+    def late_at(self) -> float:
+        return self.reported_at + self.interval_seconds + MAX_CHECK_DELAY_SECONDS
 
     def run(self) -> None:
         """Evaluate the conditions and report to each task."""
         self.next_at = time.monotonic() + self.interval_seconds
-        for runner, is_due in zip(self.runners, _evaluate(self.query), strict=True):
+        self.report(_evaluate(self.query))
+
+    def report(self, results: Sequence[bool]) -> None:
+        self.reported_at = time.monotonic()
+        for runner, is_due in zip(self.runners, results, strict=True):
             runner.report_check(is_due)
 
 
@@ -168,6 +180,7 @@ def build_threads(tasks: Sequence[PeriodicTask], stopping: threading.Event) -> l
     checks = [DueCheck(interval, group) for interval, group in runners_by_interval.items()]
     if checks:
         threads.append(threading.Thread(target=_run_checks, args=(checks, stopping), name="due checks", daemon=True))
+        threads.append(threading.Thread(target=_watch_checks, args=(checks, stopping), name="late checks", daemon=True))
     return threads
 
 
@@ -182,6 +195,14 @@ def _run_checks(checks: Sequence[DueCheck], stopping: threading.Event) -> None:
             check.run()
     finally:
         connections.close_all()
+
+
+def _watch_checks(checks: Sequence[DueCheck], stopping: threading.Event) -> None:
+    """Report the tasks of each late check as due, until shutdown. This thread runs no query, so it cannot hang."""
+    while not stopping.wait(min(check.late_at for check in checks) - time.monotonic()):
         for check in checks:
-            for runner in check.runners:
-                runner.checked.set()  # wake the waiting runner, so that it notices the shutdown
+            if time.monotonic() >= check.late_at:
+                check.report([True] * len(check.runners))
+    for check in checks:
+        for runner in check.runners:
+            runner.checked.set()  # wake the waiting runner, so that it notices the shutdown

@@ -47,7 +47,7 @@ def count_idle_calls(max_skip_seconds):
     runner = periodic.TaskRunner(task, threading.Event())
     remaining_checks = [False] * 5
 
-    def report_nothing_due(timeout):
+    def report_nothing_due():
         runner.is_due = remaining_checks.pop()
         if not remaining_checks:
             runner.stopping.set()

@@ -16,6 +16,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
+from apps.core.task_isolation import NO_LEASE
 from apps.rollbacks.engine import loop, periodic
 from apps.rollbacks.engine.due_query import DueQuery
 from tests.accounts.factories import OrganisationFactory
@@ -96,13 +97,27 @@ def test_task_that_is_never_due_still_runs_and_missed_work_is_logged(
 
 def test_task_runs_when_the_check_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(periodic, "MAX_CHECK_DELAY_SECONDS", 0)
-    stopping = threading.Event()
-    runner = periodic.TaskRunner(PeriodicTask("job", 0, stopping.set, (get_late_organisations,)), stopping)
+    released = threading.Event()
+    monkeypatch.setattr(periodic.DueCheck, "run", lambda check: released.wait())
+    counting = CountingTask(get_late_organisations)
+
+    with running(counting.task):
+        try:
+            assert counting.was_called(times=3)
+        finally:
+            released.set()
+
+
+def test_negative_check_wakes_a_task_only_to_retry_a_failure() -> None:
+    task = CountingTask(get_late_organisations).task
+    runner = periodic.TaskRunner(task, threading.Event())
+
     runner.report_check(is_due=False)
+    assert not runner.checked.is_set()
 
-    runner.run()
-
-    assert stopping.is_set()
+    task.tracker.record_failure("item", ValueError(), NO_LEASE)
+    runner.report_check(is_due=False)
+    assert runner.checked.is_set()
 
 
 @pytest.mark.usefixtures("transactional_db")

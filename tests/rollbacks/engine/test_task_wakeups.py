@@ -122,7 +122,7 @@ def test_wake_ups_during_a_call_cause_one_more_and_none_without_work(deaf_listen
     if is_due:
         OrganisationFactory()
     runner = periodic.TaskRunner(build_task(call), threading.Event())
-    runner.checked.wait = lambda timeout: runner.stopping.set()  # stop as soon as it waits for a poll
+    runner.checked.wait = runner.stopping.set  # stop as soon as it waits for a poll
     runner.run()
     assert len(calls) == expected_count
 
