@@ -23,7 +23,7 @@ from apps.playbooks.models import Revision
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckResult
 from apps.readiness.stored_results import parse_results
-from apps.releases.targets import check_default_target, list_targets
+from apps.releases.targets import Target, check_default_target, list_targets
 from apps.releases.tracking import HostReport, apply_host_report, fetch_host_report
 from apps.rollbacks.advice import PlanPreview, build_anonymous_requester, build_unsaved_incident, preview_plan
 from apps.rollbacks.planning import choose_target, get_playbook_name, needs_target, select_default_playbook
@@ -37,6 +37,7 @@ class CheckContext:
     """The default target and the default playbook. Each is None if the environment has none.
 
     - `target` is also None if the playbook keeps the live release.
+    - `targets`: the candidates from which `target` was chosen, newest first.
     - `is_requested`: a user asked for this evaluation, so a check should not reuse cached results.
     - `is_offline`: no provider may be called, so there is no plan.
     - `earlier_results`: the results of the checks that have already run.
@@ -52,6 +53,7 @@ class CheckContext:
     host_report: HostReport | None = None
     is_requested: bool = False
     is_offline: bool = False
+    targets: list[Target] = field(default_factory=list)
     earlier_results: list[CheckResult] = field(default_factory=list)
     root_causes: dict[str, str] = field(default_factory=dict)
     rate_limited_ids: set[str] = field(default_factory=set)
@@ -168,7 +170,10 @@ def build_context(environment: Environment, *, is_requested: bool = False) -> Ch
     context = _add_playbook(context)
     if context.keeps_release:  # the playbook leaves the live release in place, so it needs no target
         return context
-    return replace(context, target=_select_target(context))
+    targets = list_targets(environment, context.now)
+    # Take the best target even if a proposal would not default to it, so that the checks can say why.
+    candidate = choose_target(environment, candidates=targets).candidate
+    return replace(context, targets=targets, target=candidate.deployment if candidate else None)
 
 
 def build_offline_context(environment: Environment) -> CheckContext:
@@ -179,13 +184,6 @@ def build_offline_context(environment: Environment) -> CheckContext:
 def _add_playbook(context: CheckContext) -> CheckContext:
     revision = _select_revision(context.incident)
     return replace(context, revision=revision, definition=get_definition(revision)) if revision else context
-
-
-def _select_target(context: CheckContext) -> Deployment | None:
-    """Return the best target, even if a proposal would not default to it, so that the checks can say why."""
-    targets = list_targets(context.environment, context.now)
-    candidate = choose_target(context.environment, candidates=targets).candidate
-    return candidate.deployment if candidate else None
 
 
 def _select_revision(incident: Incident) -> Revision | None:

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from unittest import mock
 
 import pytest
 from django.utils import timezone
@@ -17,6 +18,7 @@ from apps.readiness import checking, evaluation
 from apps.readiness import context as context_module
 from apps.readiness.current import get_readiness
 from apps.readiness.results import CheckName, NoteCode
+from apps.releases.targets import candidates
 from apps.releases.tracking import host
 from apps.rollbacks.models import Plan
 from apps.status_pages.models import Route
@@ -75,6 +77,18 @@ def test_playbook_that_replaces_the_release_is_preferred(scenario):
     scenario.publish(ONLY_HOSTING)
     context = context_module.build_context(scenario.environment)
     assert (context.definition.keeps_release, context.target) == (False, scenario.good)
+
+
+def test_targets_are_loaded_once_for_all_checks(scenario):
+    use_playbook(scenario, ONLY_HOSTING)
+    with mock.patch.object(candidates, "load_targets", wraps=candidates.load_targets) as load_targets:
+        context = context_module.build_context(scenario.environment)
+        load_count = load_targets.call_count
+        results = [
+            result for name in (CheckName.TARGET, CheckName.IMAGES) for result in evaluation.CHECKS[name](context)
+        ]
+    assert [result.state for result in results] == ["ready"]
+    assert load_targets.call_count == load_count > 0
 
 
 def test_playbook_that_keeps_the_release_needs_no_target(scenario):

@@ -12,7 +12,7 @@ from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import NO_TARGET_CODE, CheckName, CheckResult, ReadinessState
-from apps.releases.targets import Target, list_targets
+from apps.releases.targets import Target
 from rollback_portal.sdk.shared import ecr
 from rollback_portal.text import format_count
 
@@ -28,19 +28,18 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     """Check that the container images needed for a rollback are still in their registries."""
     if context.keeps_release or context.host_report is None:  # only a hosting provider lists the images
         return
-    targets = list_targets(context.environment, context.now)
-    if target_without_image := _find_target_without_image(context, targets):
+    if target_without_image := _find_target_without_image(context):
         yield _build_missing_result(context, target_without_image)
     if context.target:  # the release that a rollback would select now
         target_report = context.target.image_report
         if target_report:
             yield _build_target_result(context, context.target, target_report)
-    yield from _check_live_images(context, targets)
+    yield from _check_live_images(context)
 
 
-def _check_live_images(context: CheckContext, targets: list[Target]) -> Iterator[CheckResult]:
+def _check_live_images(context: CheckContext) -> Iterator[CheckResult]:
     """Warn if the live release has lost images, because it becomes the rollback target after the next release."""
-    live = next((target.deployment for target in targets if target.is_live), None)
+    live = next((target.deployment for target in context.targets if target.is_live), None)
     if live is None or live == context.target:  # the current rollback target is checked separately
         return
     live_report = live.image_report
@@ -48,9 +47,9 @@ def _check_live_images(context: CheckContext, targets: list[Target]) -> Iterator
         yield _build_risk_result(context, f"{live} is live, and is the next release's rollback target.", live_report)
 
 
-def _find_target_without_image(context: CheckContext, targets: list[Target]) -> Target | None:
+def _find_target_without_image(context: CheckContext) -> Target | None:
     """Return the newest rollback candidate that was passed over only because one of its images is missing."""
-    for candidate in targets:  # newest first
+    for candidate in context.targets:  # newest first
         if candidate.deployment == context.target:
             break  # the remaining candidates are older than the selected target
         if candidate.is_eligible_if_available and candidate.availability.is_image_missing:

@@ -17,7 +17,7 @@ from apps.readiness.links import get_dry_run_url, get_readiness_url, get_verdict
 from apps.readiness.results import NO_TARGET_CODE, REFUSED_TARGET_CODE, CheckName, CheckResult, ReadinessState
 from apps.readiness.stored_results import parse_results
 from apps.readiness.target_suggestions import TargetSuggestion, iter_hosted_suggestions, iter_stored_suggestions
-from apps.releases.targets import Target, check_availability, explain_no_target, list_targets
+from apps.releases.targets import Target, check_availability, explain_no_target
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW, choose_target, describe_worse_attempt, is_stale
@@ -30,7 +30,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     """Yield the target's problems or a ready result, then its trial. A playbook that keeps the release needs none."""
     if context.keeps_release:
         return
-    targets = list_targets(context.environment, context.now)
+    targets = context.targets
     target = next((candidate for candidate in targets if candidate.deployment == context.target), None)
     if target is None:
         yield _build_missing_result(context, targets)
