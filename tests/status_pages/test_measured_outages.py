@@ -133,6 +133,13 @@ def require_approval(environment, **conditions):
     )
 
 
+def test_unchanged_outage_is_extended_with_few_queries(site, django_assert_max_num_queries):
+    site.check(500)
+    with django_assert_max_num_queries(15):
+        outage_recording.record_outages()
+    assert site.state == "major_outage"
+
+
 def test_sustained_outage_is_shown_until_the_checks_recover(site):
     site.check(500, seconds=40)
     assert site.state == "unknown"

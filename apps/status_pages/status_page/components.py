@@ -15,6 +15,7 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.health.samples import get_failure_rates
 from apps.health.status import Health, SourceKind, get_health_by_environment
@@ -84,7 +85,7 @@ def get_published_states(
     failure_rates = get_failure_rates([environment for environment in measured if environment.pk in affected_ids], now)
     if failure_rates:
         # The errors may be those of an unpublished incident, which a raised state would disclose.
-        for affected_row in _list_affected(get_unpublished_incidents(list(failure_rates))):
+        for affected_row in _list_affected(_fetch_unpublished_incidents(list(failure_rates))):
             failure_rates.pop(affected_row.environment_id, None)
     return get_incident_states(
         displayed
@@ -155,7 +156,11 @@ def _get_status_from_health(component: Component, health: Health) -> ComponentSt
     return ComponentStatus(component.environment_id, component.name, "unknown", last_healthy_at)
 
 
-def _list_affected(incidents: QuerySet[Incident]) -> list[AffectedEnvironment]:
+@compiled_query
+def _fetch_unpublished_incidents(environment_ids: list[UUID]) -> QuerySet[Incident]:
+    return get_unpublished_incidents(environment_ids)
+
+
+def _list_affected(incidents: Iterable[Incident]) -> list[AffectedEnvironment]:
     """Return the incidents' environments that no user has marked as recovered."""
-    incidents = incidents.prefetch_related("affected_environments")
     return [row for incident in incidents for row in list_affected_environments(incident) if row.recovered_at is None]

@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from http import HTTPStatus
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db import transaction
@@ -18,6 +18,7 @@ from django.db.models import F, Max, Q, QuerySet
 from django.db.models.functions import Least, Now
 
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
@@ -34,10 +35,9 @@ from apps.incidents.models import Incident
 from apps.incidents.page import classify_error_rate
 from apps.status_pages.models import Component, Maintenance, Outage, OutageDecision, OutageDisclosure, StatusPage
 from apps.status_pages.status_page.components import get_published_states
-from apps.status_pages.status_page.outages import is_current, load_outages, match_not_public, needs_message_approval
+from apps.status_pages.status_page.outages import is_current, list_open_incidents, load_outages, needs_message_approval
 from apps.status_pages.updates.incident_status import OUTAGE_STATES
 from apps.status_pages.updates.measured_impact import WORST_FIRST
-from apps.status_pages.updates.unannounced_incidents import match_published
 
 OUTAGE_KINDS = (ConditionKind.CHECKS, ConditionKind.CERTIFICATE)
 SIGN_IN_STATUSES = (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)  # or a firewall that blocks only the portal
@@ -88,8 +88,9 @@ def record_outages() -> None:
 def _record_outage(environment: Environment) -> None:
     advisory_lock(f"outages of {environment.pk}")
     now = database_now()
-    outages = Outage.objects.filter(environment=environment, dates=[]).select_for_update()
-    latest = outages.order_by("-is_ongoing", "-until", "-since").first()
+    latest = next(iter(_lock_latest_outage(environment.pk)), None)
+    if latest:
+        latest.environment = environment
     if latest and latest.is_ongoing and not is_current(latest, now):  # nothing is known about the gap
         latest.is_ongoing = False
         latest.save(update_fields=["is_ongoing"])
@@ -117,12 +118,22 @@ def _record_outage(environment: Environment) -> None:
     _extend(outage, observation)
 
 
+@compiled_query
+def _lock_latest_outage(environment_id: UUID) -> QuerySet[Outage]:
+    outages = Outage.objects.filter(environment=environment_id, dates=[]).select_for_update()
+    return outages.order_by("-is_ongoing", "-until", "-since")[:1]
+
+
 def _is_same_outage(outage: Outage, observation: Observation) -> bool:
     """A false positive can last for days, as with a removed page, so it does not cover a worse failure."""
+    is_worse = WORST_FIRST.index(observation.impact) < WORST_FIRST.index(outage.worst_impact)
+    has_same_disclosure = outage.disclosure == observation.disclosure
+    if has_same_disclosure and not is_worse:
+        return True
     (reviewed,) = load_outages(Outage.objects.filter(pk=outage.pk))
     if reviewed.decision == OutageDecision.FALSE_POSITIVE:
-        return WORST_FIRST.index(observation.impact) >= WORST_FIRST.index(outage.worst_impact)
-    return bool(reviewed.decision) or outage.disclosure == observation.disclosure
+        return not is_worse
+    return bool(reviewed.decision) or has_same_disclosure
 
 
 def _extend(outage: Outage, observation: Observation) -> None:
@@ -156,8 +167,8 @@ def _observe(
     if not recent:
         return None
 
-    incidents = Incident.objects.active().affecting_any([environment.pk]).prefetch_related("affected_environments")
-    published = list(incidents.filter(match_published()))
+    incidents = list_open_incidents([environment.pk])
+    published = [incident for incident in incidents if incident.is_published]
     raised_impact = _find_raised_impact(environment, published, now)
     private_paths = list_signed_in_paths(environment)
     streak = _find_streak(environment, recent, private_paths, now)
@@ -193,7 +204,7 @@ def _find_raised_impact(environment: Environment, published: Sequence[Incident],
     return max(measured.value, state, key=WORST_FIRST.index) if measured and state in OUTAGE_STATES else None
 
 
-def _may_show(environment: Environment, incidents: QuerySet[Incident], published: Sequence[Incident]) -> bool:
+def _may_show(environment: Environment, incidents: Sequence[Any], published: Sequence[Incident]) -> bool:
     """Return whether the page may show an outage that no one has announced. `incidents` are the open ones."""
     has_stated_impact = any(
         row.environment_id == environment.pk and row.has_stated_impact and row.recovered_at is None
@@ -203,8 +214,8 @@ def _may_show(environment: Environment, incidents: QuerySet[Incident], published
     return (
         not has_stated_impact
         and StatusPage.objects.filter(organisation=environment.organisation_id, shows_outages=True).exists()
-        and not incidents.filter(match_not_public()).exists()
-        and not needs_message_approval(environment)
+        and not any(incident.is_not_public for incident in incidents)
+        and not needs_message_approval(environment, incidents)
     )
 
 

@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Any
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
 from apps.accounts.permissions import Principal
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.approvals.rules import evaluate_policy
+from apps.approvals.rules import Situation, evaluate_situations, get_environment_scopes
+from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.health.samples import is_stale
@@ -103,18 +106,21 @@ def _find_incident_decision(outage: Outage, incidents: Sequence[Incident]) -> st
     return ""
 
 
-def needs_message_approval(environment: Environment) -> bool:
+def needs_message_approval(environment: Environment, open_incidents: Sequence[Incident]) -> bool:
     """Return whether messages to customers about the environment need approval, at any severity or in an incident."""
-    policy_decisions = (
-        evaluate_policy(
-            environment.organisation_id, kind=UPDATE_REQUEST_KIND, severity=severity, environment=environment
-        )
-        for severity in Severity.values
-    )
-    if not all(policy_decision.needs_no_approval for policy_decision in policy_decisions):
+    scopes = get_environment_scopes(environment)
+    cases = [(Situation(UPDATE_REQUEST_KIND, severity, scopes=scopes), None) for severity in Severity.values]
+    if not all(decision.needs_no_approval for decision in evaluate_situations(environment.organisation_id, cases)):
         return True
-    incidents = Incident.objects.active().affecting_any([environment.pk])
-    return any(get_required_approval(incident, Visibility.PUBLIC) for incident in incidents)
+    return any(get_required_approval(incident, Visibility.PUBLIC) for incident in open_incidents)
+
+
+@compiled_query
+def list_open_incidents(environment_ids: list[UUID]) -> QuerySet[Any]:
+    """Return the open incidents in the environments, annotated with `is_published` and `is_not_public`."""
+    incidents = Incident.objects.active().affecting_ids(environment_ids)
+    incidents = incidents.annotate(is_published=match_published(), is_not_public=match_not_public())
+    return incidents.select_related("environment").prefetch_related("affected_environments")
 
 
 @transaction.atomic
@@ -129,7 +135,8 @@ def review_outage(outage: Outage, *, by: Principal, decision: OutageDecision) ->
     if outage.decision == decision:
         return outage
     was_hidden = outage.disclosure == OutageDisclosure.NONE
-    if decision == OutageDecision.CONFIRMED and was_hidden and needs_message_approval(outage.environment):
+    is_publishing = decision == OutageDecision.CONFIRMED and was_hidden
+    if is_publishing and needs_message_approval(outage.environment, list_open_incidents([outage.environment_id])):
         raise ApplicationError(
             "The outage was not published, because messages to customers need approval. Declare an incident that "
             "covers its time, and post a public update.",

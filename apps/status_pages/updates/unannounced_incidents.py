@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from uuid import UUID
 
 from django.db import transaction
@@ -44,14 +43,15 @@ def match_assistant_only() -> Q:
     return Q(via_assistant=True, externally_visible=False, detection=None) & Q(IsNull(first_action, True))
 
 
-def get_unannounced_incidents(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
+def get_unannounced_incidents(environment_ids: list[UUID]) -> QuerySet[Incident]:
     """Return serious open incidents that are neither on the status page nor deliberately unpublished."""
     return get_unpublished_incidents(environment_ids).filter(public_update_waiver=None)
 
 
-def get_unpublished_incidents(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
+def get_unpublished_incidents(environment_ids: list[UUID]) -> QuerySet[Incident]:
     """Return serious open incidents that are not on the status page, deliberately or not."""
-    return _get_without_public_update(environment_ids).exclude(match_assistant_only()).filter(externally_visible=False)
+    incidents = _get_without_public_update(environment_ids).exclude(match_assistant_only())
+    return incidents.filter(externally_visible=False).prefetch_related("affected_environments")
 
 
 def needs_public_decision(incident: Incident) -> bool:
@@ -112,7 +112,7 @@ def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> Public
     return decision
 
 
-def _get_without_public_update(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
+def _get_without_public_update(environment_ids: list[UUID]) -> QuerySet[Incident]:
     public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
-    incidents = Incident.objects.active().affecting_any(environment_ids).filter(severity__in=SERIOUS_SEVERITIES)
+    incidents = Incident.objects.active().affecting_ids(environment_ids).filter(severity__in=SERIOUS_SEVERITIES)
     return incidents.exclude(Exists(public_updates))
