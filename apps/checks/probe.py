@@ -276,14 +276,18 @@ def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
     """Record an event for each environment whose error rate has crossed its threshold in either direction."""
     environments_by_id = {environment.pk: environment for environment in environments}
     error_rates = get_current_errors(environments, count_requests=False)
-    probes = Probe.objects.filter(environment__in=list(environments_by_id))
-    for environment_id, was_failing in probes.values_list("environment", "failing"):
+    for environment_id, was_failing in _fetch_failing_flags(list(environments_by_id)):
         if environment_id not in error_rates:
             continue
         environment = environments_by_id[environment_id]
         is_failing = _is_failing(environment, error_rates[environment_id], was_failing)
         if is_failing != was_failing:
             _record_threshold_crossing(environment)  # rechecks under a lock
+
+
+@compiled_query
+def _fetch_failing_flags(environment_ids: list[UUID]) -> QuerySet[Probe, tuple[UUID, bool]]:
+    return Probe.objects.filter(match_ids("environment", environment_ids)).values_list("environment", "failing")
 
 
 def _is_failing(environment: Environment, errors: CurrentErrors, was_failing: bool) -> bool:

@@ -77,14 +77,14 @@ def test_restarts_are_stored_without_audit_events(scenario: Scenario, monkeypatc
     reference = scenario.bad.reference
     environment = apply_host_report(scenario.environment, build_report(monkeypatch, reference, ""))
     assert "processes" not in environment.host_report, "a script target reports none"
-    event_count, environment.open_pins = Event.objects.count(), []
+    event_count, environment.has_open_pin = Event.objects.count(), False
 
     for restarts in (0, 1, 2):
         worker = {"restarts": restarts, "is_crashing": False}
         report = build_report(monkeypatch, reference, "", processes=[{"name": "worker-1", **worker}])
         assert not is_report_unchanged(environment, report)
         environment = apply_host_report(environment, report)
-        environment.open_pins = []
+        environment.has_open_pin = False
         assert environment.host_report["processes"] == ({"worker-1": worker} if restarts else {})
         assert is_report_unchanged(environment, report)
     assert Event.objects.count() == event_count
@@ -99,7 +99,7 @@ def test_workers_are_remembered_until_the_host_reports_none(
 
     for workers, has_workers in ((["jobs"], True), (None, True), ([], False)):
         report = build_report(monkeypatch, reference, "", workers=workers)
-        environment.open_pins = []
+        environment.has_open_pin = False
         assert is_report_unchanged(environment, report) is (workers is None)
         environment = apply_host_report(environment, report)
         assert environment.has_workers is has_workers

@@ -97,6 +97,7 @@ class Environment(OrganisationRow):
 
     objects = ArchivableQuerySet.as_manager()
     open_pins: list[Pin]  # set by `prefetch_open_pins`
+    has_open_pin: bool  # annotated by `poll_schedule.claim_due`
 
     class Meta:
         constraints = [

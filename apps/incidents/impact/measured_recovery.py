@@ -15,8 +15,10 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, Q, Subquery
+from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import LivePeriod, VerificationState
 from apps.health.conditions import list_conditions
 from apps.health.models import Condition, ConditionKind, ReleaseObservation
@@ -232,13 +234,23 @@ def _find_data_incidents(incident_ids: Collection[UUID]) -> set[UUID | None]:
 
 def _load_releases(environment_ids: Collection[UUID], since: datetime) -> dict[UUID, list[_LiveRange]]:
     """Return the releases that have been live since then, oldest first, by environment ID."""
+    releases: dict[UUID, list[_LiveRange]] = defaultdict(list)
+    for environment_id, *values in _fetch_live_ranges(list(environment_ids), since):
+        releases[environment_id].append(_LiveRange(*values))
+    return releases
+
+
+@compiled_query
+def _fetch_live_ranges(environment_ids: list[UUID], since: datetime) -> QuerySet[LivePeriod, Any]:
     verifications = ReleaseObservation.objects.filter(live_period=OuterRef("pk"))
     later_regressions = ReleaseObservation.objects.filter(
         live_period=OuterRef("live_period"), found_regression=True, finished_at__gt=OuterRef("finished_at")
     )
     passes = verifications.filter(~Exists(later_regressions), state=VerificationState.VERIFIED)
-    periods = LivePeriod.objects.filter(Q(ended_at=None) | Q(ended_at__gte=since), environment__in=environment_ids)
-    rows = periods.order_by("started_at").values_list(
+    periods = LivePeriod.objects.filter(
+        match_ids("environment", environment_ids), Q(ended_at=None) | Q(ended_at__gte=since)
+    )
+    return periods.order_by("started_at").values_list(
         "environment",
         "started_at",
         "ended_at",
@@ -246,7 +258,3 @@ def _load_releases(environment_ids: Collection[UUID], since: datetime) -> dict[U
         Subquery(passes.order_by("finished_at").values("started_at")[:1]),
         Exists(verifications.filter(previous_was_failing=True)),
     )
-    releases: dict[UUID, list[_LiveRange]] = defaultdict(list)
-    for environment_id, *values in rows:
-        releases[environment_id].append(_LiveRange(*values))
-    return releases

@@ -79,9 +79,12 @@ def find_stuck_rollout(row: AffectedEnvironment) -> datetime | None:
 
 def find_failed_release(row: AffectedEnvironment, health: Health) -> datetime | None:
     """Return when a later release went live, if it has failed verification or a smoke test and was not recorded."""
-    live, live_since = row.environment.live, row.environment.live_since
+    live_since = row.environment.live_since
     has_failed_verification = health.has_warning(WarningKind.VERIFICATION_FAILED)
-    if not (has_failed_verification or health.smoke_test_failed_at) or not live or not _is_later(row, live_since):
+    if not (has_failed_verification or health.smoke_test_failed_at) or not _is_later(row, live_since):
+        return None
+    live = row.environment.live
+    if live is None:
         return None
     # A smoke test can also fail because the incident's own failure continues, unless that was thought to be fixed.
     is_blamed = has_failed_verification or live.adverse_evidence_at or row.incident.state == IncidentState.MONITORING

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Exists, Max, Min, OuterRef, Q, QuerySet
@@ -96,9 +97,14 @@ def record_recoveries() -> None:
 
 def record_environment_changes(environment: Environment) -> None:
     """Do now for the environment's open incidents what `record_recoveries` would do within seconds."""
-    incidents = Incident.objects.active().affecting(environment)
-    if rows := list(incidents.select_related("environment").prefetch_related("affected_environments")):
-        _record_health_changes(rows)
+    if incidents := _fetch_open_incidents([environment.pk]):
+        _record_health_changes(incidents)
+
+
+@compiled_query
+def _fetch_open_incidents(environment_ids: list[UUID]) -> QuerySet[Incident]:
+    incidents = Incident.objects.active().affecting_ids(environment_ids)
+    return incidents.select_related("environment").prefetch_related("affected_environments")
 
 
 @compiled_query

@@ -271,12 +271,12 @@ def _is_seen_in_future(environment: Environment) -> bool:
 def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
     """Return True if the report only needs its timestamp saved, and False if it needs `apply_host_report`.
 
-    `environment.open_pins` must be prefetched.
+    `environment.has_open_pin` must be annotated.
     """
     stored_report = environment.host_report
     if report.problem or report.live is None or not report.live.reference:
         return False
-    if report.pinned or environment.open_pins:  # a rollback is blocking new releases
+    if report.pinned or environment.has_open_pin:  # a rollback is blocking new releases
         return False
     if report.live.waiting_reason or environment.waiting_since or environment.host_state.store_problems:
         return False

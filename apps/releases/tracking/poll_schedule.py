@@ -7,14 +7,14 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import F, Func, JSONField, Prefetch, Q, QuerySet, Value
+from django.db.models import Exists, F, Func, JSONField, OuterRef, Prefetch, Q, QuerySet, Value
 from django.db.models.functions import Now
 
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.core.leases import claim_many
 from apps.core.task_isolation import load_compiled_rows
-from apps.deployments.models import QUOTA_POLL_KEY, Environment, EnvironmentConnection, prefetch_open_pins
+from apps.deployments.models import QUOTA_POLL_KEY, Environment, EnvironmentConnection, Pin
 from apps.providers.registry import UnknownProviderError, get_provider
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.quota import load_quota
@@ -39,7 +39,8 @@ def claim_due(due_field: str, interval: timedelta) -> list[Environment]:
 def _fetch_environments(environment_ids: list[UUID]) -> QuerySet[Environment]:
     links = Prefetch("connections", EnvironmentConnection.objects.select_related("connection"))
     environments = Environment.objects.filter(match_ids("pk", environment_ids))
-    return environments.select_related("service").prefetch_related(links, prefetch_open_pins())
+    has_open_pin = Exists(Pin.objects.filter(environment=OuterRef("pk"), lifted_at=None))
+    return environments.select_related("service").annotate(has_open_pin=has_open_pin).prefetch_related(links)
 
 
 @transaction.atomic
