@@ -247,8 +247,8 @@ def _find_streak(
 
 
 def _sample_public_paths(environment: Environment, row: ProbeRound, private_paths: Collection[str]) -> Sample:
-    public_paths = [path for path in list_paths(environment) if path not in private_paths]
     if row.is_certain_outage:
+        public_paths = [path for path in list_paths(environment) if path not in private_paths]
         return Sample(row.at, len(public_paths), len(public_paths))
     if not row.paths and not private_paths:  # a round of an earlier version
         return Sample(row.at, row.requests, row.failures)
