@@ -103,6 +103,13 @@ def _run_catalogue(stack: BenchmarkStack, args: Args) -> None:
     print(catalogue.format_table(catalogue.measure(stack)))
 
 
+def _run_imports(stack: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
+    from tests.benchmarks import imports
+
+    print(imports.format_table(imports.measure(stack, args.rounds or 3, args.only)))
+
+
 BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
     "steps": _run_steps,
     "approve": _run_approval,
@@ -116,6 +123,7 @@ BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
     "runner-cpu": _run_runner_cpu,
     "paging": _run_paging,
     "catalogue": _run_catalogue,
+    "imports": _run_imports,
     "profile": _run_profile,
 }
 
@@ -152,6 +160,7 @@ def main() -> None:
     parser.add_argument(
         "--action", default="second", help='`hundred`: "nothing" (no-op) or "second" (a one-second provider call)'
     )
+    parser.add_argument("--only", default="", help="`imports`: the start of the names of the cases to run")
     args = parser.parse_args()
     if args.what == "all":
         for name in [name for name in BENCHMARKS if name != "profile"]:
