@@ -27,14 +27,14 @@ from apps.approvals.rules.standard_rules import find_awaited_role
 from apps.approvals.rules.weakening import list_weakenings
 from apps.core.exceptions import ApplicationError
 from apps.timeline.audit_log import SYSTEM, get_subject_kind, record_event
-from apps.timeline.consumers import event_handler
+from apps.timeline.consumers import event_batch_handler
 from apps.timeline.models import Event
 
 ADOPT_ACTION = "approval_defaults.adopt"
 
 
 # The last two kinds cover a member who joins while the rule starts to wait.
-@event_handler(
+@event_batch_handler(
     "activate default approval rules",
     ROLE_ASSIGNED,
     PERSON_JOINED,
@@ -42,8 +42,9 @@ ADOPT_ACTION = "approval_defaults.adopt"
     events.DEFAULTS_ADOPTED,
     eager=True,
 )
-def activate_waiting_rules(event: Event) -> None:
+def activate_waiting_rules(triggers: Sequence[Event]) -> None:
     """Activate the rules whose role has had a member, and void the open requests that lack their approvers."""
+    event = triggers[0]
     waiting_rules = Rule.objects.filter(organisation_id=event.organisation_id).exclude(awaited_role="")
     due_ids = [rule.pk for rule in waiting_rules if not find_awaited_role(rule)]
     if not due_ids:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -24,7 +25,7 @@ from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment
 from apps.providers import events as provider_events
 from apps.providers.models import Connection
-from apps.timeline.consumers import event_handler
+from apps.timeline.consumers import event_batch_handler, event_handler
 from apps.timeline.models import Event
 
 LEASE_DURATION = timedelta(minutes=5)
@@ -85,14 +86,14 @@ def request_reads_of_same_database(source: SchemaSource, snapshot_id: UUID) -> N
     sources.exclude(pk=source.pk).exclude(snapshot=snapshot_id).update(next_read_at=Now())
 
 
-@event_handler(
+@event_batch_handler(
     "read schemas after a deployment",
     deployment_events.DEPLOYMENT_REGISTERED,
     deployment_events.ROLLOUT_STALLED,
     eager=True,
 )
-def read_after_deployment(event: Event) -> None:
-    _request_reads(Environment.objects.filter(deployments=UUID(event.subject_id)))
+def read_after_deployment(events: Sequence[Event]) -> None:
+    _request_reads(Environment.objects.filter(deployments__in=[UUID(event.subject_id) for event in events]))
 
 
 @event_handler(

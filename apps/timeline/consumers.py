@@ -86,7 +86,7 @@ def event_handler(name: str, *kinds: EventKind, eager: bool = False) -> Callable
     return register
 
 
-def event_batch_handler(name: str, *kinds: EventKind) -> Callable[[BatchFunction], BatchFunction]:
+def event_batch_handler(name: str, *kinds: EventKind, eager: bool = False) -> Callable[[BatchFunction], BatchFunction]:
     """Like `event_handler`, for frequent events: the function gets several of one organisation's events, in order.
 
     The events keep their stored times, because webhooks publish them.
@@ -94,7 +94,9 @@ def event_batch_handler(name: str, *kinds: EventKind) -> Callable[[BatchFunction
 
     def register(function: BatchFunction) -> BatchFunction:
         kind_names = frozenset(kind.name for kind in kinds)
-        HANDLERS.register(name, EventHandler(name, kind_names, function, batch_size=MAX_EVENTS_PER_TURN))
+        HANDLERS.register(
+            name, EventHandler(name, kind_names, function, batch_size=MAX_EVENTS_PER_TURN, is_eager=eager)
+        )
         return function
 
     return register
@@ -103,7 +105,22 @@ def event_batch_handler(name: str, *kinds: EventKind) -> Callable[[BatchFunction
 def wake(event: Event) -> None:
     """Run the eager consumers of a committed event. An error is only logged, because a worker will run them too."""
     handlers = [handler for handler in HANDLERS.values() if handler.is_eager and event.kind in handler.kinds]
-    wake_ups = [(handler, event) for handler in handlers]
+    _run_wake_ups([(handler, event) for handler in handlers])
+
+
+@contextmanager
+def merging_wake_ups() -> Iterator[None]:
+    """Wrap a transaction that records many events, so that each eager batch handler runs once after its commit."""
+    wake_ups: list[tuple[EventHandler, Event]] = []
+    with _queueing_wake_ups(wake_ups):
+        yield
+    last_events = dict(wake_ups)
+    _run_wake_ups(
+        [(handler, event) for handler, event in wake_ups if handler.batch_size == 1 or event is last_events[handler]]
+    )
+
+
+def _run_wake_ups(wake_ups: list[tuple[EventHandler, Event]]) -> None:
     if (queue := _queued_wake_ups.get()) is not None:
         queue.extend(wake_ups)
         return

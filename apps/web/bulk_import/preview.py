@@ -14,6 +14,7 @@ from apps.accounts.models import get_organisation_time_zone
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import AmbiguousDateError, find_date_order, infer_date_order
+from apps.timeline.consumers import merging_wake_ups
 from apps.web.bulk_import.calendar_file import is_calendar, parse_calendar
 from apps.web.bulk_import.columns import format_column_name
 from apps.web.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
@@ -116,7 +117,7 @@ def apply_import(preview: ImportPreview, context: ImportContext) -> str:
     for start in range(0, len(values), importer.batch_size):
         batch = values[start : start + importer.batch_size]
         try:
-            with transaction.atomic():
+            with merging_wake_ups(), transaction.atomic():
                 message = importer.save_rows(context, batch)
         except ApplicationError as error:
             if saved_count == 0:
