@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import ExitStack
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from django.contrib.auth.hashers import make_password
-from django.core.exceptions import ValidationError
 from django.db import IntegrityError, transaction
-from django.db.models import Model
 from django.utils import timezone
 
 from apps.accounts import grants, membership
@@ -30,13 +28,13 @@ from apps.accounts.events import (
 )
 from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Membership, Organisation, Person, Role, RoleAssignment, User
+from apps.accounts.new_people import AddedPeople, NewPerson, clean_phone, create_people, validate_fields
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Actor, Principal, clear_permission_cache, may
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.ids import new_id
-from apps.core.parsing import ParseError
-from apps.core.parsing.phones import parse_phone
 from apps.core.time_zones import get_zone_names
+from apps.timeline.audit import atomic_batch, insert
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.clock_corrections import corrected_time
 from rollback_portal.text import pluralise
@@ -66,7 +64,7 @@ def create_organisation(
         has_legacy_approval_defaults=has_legacy_approval_defaults,
         requires_redeployment_approval=requires_redeployment_approval,
     )
-    _validate_fields(organisation)
+    validate_fields(organisation)
     _validate_time_zone(time_zone)
     try:
         with transaction.atomic():
@@ -79,7 +77,6 @@ def create_organisation(
     return organisation
 
 
-@transaction.atomic
 def add_person(
     organisation: Organisation,
     *,
@@ -90,59 +87,44 @@ def add_person(
     password_hash: str | None = None,
     user: User | None = None,
 ) -> Person:
-    """Add a person with the given role slugs, linked to `user` or else to the user with this email, who may be new.
-
-    Sensitive roles may wait for a second person's approval. `password_hash` applies only to a new user; hashing is
-    too slow for a transaction. Raises InvalidInputError for an invalid or duplicate email, or an unknown role.
-    """
-    may(by, ADMINISTER, organisation).raise_if_denied()
-    normalised_email = email.strip().lower()
-    # Never fall back to User.name, which another organisation may have set.
-    display_name = name.strip() or normalised_email.partition("@")[0]
-    person = Person(organisation=organisation, email=normalised_email, name=display_name)
-    if _needs_invitation(normalised_email, by):
-        person.membership = Membership.INVITED
-        person.active = False
-    _validate_fields(person)
-
-    duplicate_message = f"email: the address {normalised_email} has already been added to this organisation."
-    if existing := Person.objects.filter(organisation=organisation, email=normalised_email).first():
-        if not existing.active and not existing.is_invited:
-            action = "Reinvite user" if existing.membership == Membership.CLOSED else "Reactivate user"
-            duplicate_message += f" Select “{action}” on that user's page."
-        raise InvalidInputError(duplicate_message, field="email")
-    requested_roles = [_get_role(organisation, slug) for slug in dict.fromkeys(roles)]
-    person.user = user or _get_or_create_user(normalised_email, name.strip(), password_hash)
-    try:
-        with transaction.atomic():
-            person.save()
-    except IntegrityError as error:  # added concurrently
-        raise InvalidInputError(duplicate_message, field="email") from error
-    record_event(PERSON_ADDED, person, by=by, name=person.name, email=normalised_email)
-    _assign_initial_roles(person, requested_roles, by)
+    """Add a person with the given role slugs. See `add_people`."""
+    (person,) = add_people(organisation, [NewPerson(email, name, tuple(roles), "", password_hash, user)], by=by).people
     return person
 
 
-def _needs_invitation(email: str, by: Actor) -> bool:
-    """Return whether the person must accept an invitation before becoming active.
+@transaction.atomic
+def add_people(organisation: Organisation, entries: Sequence[NewPerson], *, by: Actor) -> AddedPeople:
+    """Add people in order. Sensitive roles may wait for a second person's approval.
 
-    Only SYSTEM, as on the command line, adds people directly, and not if their existing account's email is unverified.
+    Raises InvalidInputError for an invalid or duplicate email, an invalid phone number or an unknown role.
     """
-    if by is not SYSTEM:
-        return True
-    return User.objects.filter(email=email, is_email_unverified=True).exists()
-
-
-def _assign_initial_roles(person: Person, roles: Sequence[Role], by: Actor) -> None:
-    """Assign a new person's roles, except sensitive ones that must wait for a second approval."""
-    sensitive_roles = [role for role in roles if get_role_permissions(role) & SENSITIVE_PERMISSIONS]
-    is_approval_pending = False
-    if sensitive_roles:
-        is_approval_pending = _request_role_approval(person, sensitive_roles, by)
-    for role in roles:
-        if is_approval_pending and role in sensitive_roles:
-            continue
-        create_assignment(person, role, by, is_initial=True)
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    additions = create_people(organisation, entries, by)
+    roles_without_approver: set[frozenset[Role]] = set()  # adding people adds no approver, so ask only once
+    selectors = []
+    has_pending_roles = False
+    with ExitStack() as writes:
+        writes.enter_context(atomic_batch())
+        for person, roles in additions:
+            record_event(PERSON_ADDED, person, by=by, name=person.name, email=person.email)
+            sensitive_roles = [role for role in roles if get_role_permissions(role) & SENSITIVE_PERMISSIONS]
+            is_approval_pending = False
+            if sensitive_roles and frozenset(sensitive_roles) not in roles_without_approver:
+                writes.close()  # an approval request reads its own writes, so they cannot be deferred
+                is_approval_pending = _request_role_approval(person, sensitive_roles, by)
+                writes.enter_context(atomic_batch())
+            if is_approval_pending:
+                has_pending_roles = True
+            else:
+                roles_without_approver.add(frozenset(sensitive_roles))
+            for role in roles:
+                if not (is_approval_pending and role in sensitive_roles):
+                    selectors += _store_assignment(person, role, by, "", new_id(), is_initial=True)
+            if person.phone:
+                record_event(CONTACT_CHANGED, person, by=by, name=person.name)
+    if selectors:
+        record_change(organisation.pk, by, *selectors)
+    return AddedPeople([person for person, _ in additions], has_pending_roles)
 
 
 @transaction.atomic
@@ -154,7 +136,7 @@ def change_details(person: Person, *, name: str, time_zone: str, by: Person) -> 
     old_name = person.name
     person.name = name.strip()
     _validate_time_zone(time_zone or "UTC")
-    _validate_fields(person)
+    validate_fields(person)
     person.save(update_fields=["name"])
     User.objects.filter(people=person).update(time_zone=time_zone)
     if person.name != old_name:
@@ -214,7 +196,7 @@ def change_contact(person: Person, *, phone: str, by: Principal) -> Person:
         may(by, ADMINISTER, person).raise_if_denied()
     person = lock_person(person)
     old_phone = person.phone
-    person.phone = _clean_phone(phone)
+    person.phone = clean_phone(phone)
     if person.phone != old_phone:
         person.save(update_fields=["phone"])
         record_event(CONTACT_CHANGED, person, by=by, name=person.name)  # the number is private, so omit it
@@ -377,49 +359,40 @@ def _reinvite(person: Person, by: Actor) -> Person:
 
 
 def create_assignment(
-    person: Person, role: Role, by: Actor, source: str = "", *, former_id: UUID | None = None, is_initial: bool = False
+    person: Person, role: Role, by: Actor, source: str = "", *, former_id: UUID | None = None
 ) -> None:
     """Assign a role. The caller is responsible for the permission check and dual control.
 
     `former_id` restores a revoked assignment, which the baseline recognises if it had been approved.
     """
-    assignment = RoleAssignment.objects.create(
-        pk=former_id or new_id(), organisation_id=person.organisation_id, person=person, role=role, source=source
+    selectors = _store_assignment(person, role, by, source, former_id or new_id(), is_initial=False)
+    record_change(person.organisation_id, by, *selectors)
+
+
+def _store_assignment(
+    person: Person, role: Role, by: Actor, source: str, assignment_id: UUID, *, is_initial: bool
+) -> list[Selector]:
+    """Store the assignment and its event. Return the baseline entries to pass to `record_change`."""
+    insert(
+        RoleAssignment(
+            pk=assignment_id, organisation_id=person.organisation_id, person=person, role=role, source=source
+        )
     )
     grants.add_to_role_group(person, role)
     clear_permission_cache(person)
     # A new user gets an invitation instead, and a directory sync can assign thousands of roles at once.
     is_announced = isinstance(by, Person) and by != person and person.active and not (is_initial or source)
-    details = {"announced_assignment": str(assignment.pk)} if is_announced else {}
+    details = {"announced_assignment": str(assignment_id)} if is_announced else {}
     record_event(ROLE_ASSIGNED, person, details, by=by, name=person.name, role=role.name)
     # Whoever assigns a role by hand has seen its permissions. A group sync has not.
     permissions = [] if source else [Selector(EntryKind.ROLE, role.pk)]
-    record_change(person.organisation_id, by, Selector(EntryKind.MEMBER, role.pk, str(person.pk)), *permissions)
+    return [Selector(EntryKind.MEMBER, role.pk, str(person.pk)), *permissions]
 
 
 def select_person_access(person: Person) -> list[Selector]:
     """Select the baseline entries for the person's roles and their permissions."""
     permissions = [Selector(EntryKind.ROLE, role.pk) for role in person.roles.order_by("pk")]
     return [Selector(EntryKind.MEMBER, part=str(person.pk)), *permissions]
-
-
-def _get_role(organisation: Organisation, slug: str) -> Role:
-    role = Role.objects.filter(organisation=organisation, slug=slug).first()
-    if role is None:
-        raise InvalidInputError("roles: not found.", code="unknown_reference", field="roles")
-    return role
-
-
-def _get_or_create_user(email: str, name: str, password_hash: str | None) -> User:
-    existing_user = User.objects.filter(email=email).first()
-    return existing_user or User.objects.create(email=email, name=name, password=password_hash or make_password(None))
-
-
-def _clean_phone(raw_phone: str) -> str:
-    try:
-        return parse_phone(raw_phone)
-    except ParseError as error:
-        raise InvalidInputError(str(error), field="phone") from None
 
 
 def _require_other_administrator(person: Person, role: Role | None) -> None:
@@ -440,12 +413,3 @@ def _require_other_administrator(person: Person, role: Role | None) -> None:
 def _validate_time_zone(name: str) -> None:
     if name not in get_zone_names():
         raise InvalidInputError(f"time_zone: unknown time zone {name!r}.", field="time_zone")
-
-
-def _validate_fields(instance: Model) -> None:
-    """Run model field validation and raise InvalidInputError for the first invalid field."""
-    try:
-        instance.clean_fields(exclude={"organisation", "user", "group"})
-    except ValidationError as error:
-        field, error_messages = next(iter(error.message_dict.items()))
-        raise InvalidInputError(f"{field}: {error_messages[0]}", field=field) from error

@@ -150,8 +150,12 @@ def set_clients(organisation: Organisation, *, by: Actor, names: Sequence[str]) 
     added = [name for name in unique_names if name not in current_names]
     removed = sorted(current_names - set(unique_names))
     Client.objects.filter(organisation=organisation, name__in=removed).update(retired=True)
-    for name in added:
-        Client.objects.update_or_create(organisation=organisation, name=name, defaults={"retired": False})
+    retired_clients = Client.objects.filter(organisation=organisation, name__in=added)
+    retired_names = set(retired_clients.values_list("name", flat=True))
+    retired_clients.update(retired=False)
+    Client.objects.bulk_create(
+        Client(organisation=organisation, name=name) for name in added if name not in retired_names
+    )
 
     changes = []
     if added:

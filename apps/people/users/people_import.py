@@ -5,15 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from email.utils import parseaddr
-from typing import NamedTuple
 
 from django import forms
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 
 from apps.accounts import lifecycle
-from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Membership, Person, Role
+from apps.accounts.new_people import NewPerson
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core.parsing import ParseError
@@ -74,13 +73,6 @@ ADDRESS_RE = re.compile(r"\S@\S")  # a name such as “Ann @ Acme” is not an a
 Cells = Mapping[str, str]
 
 
-class ImportedPerson(NamedTuple):
-    email: str
-    name: str
-    phone: str
-    roles: Sequence[Role]
-
-
 def build_people_parser(context: ImportContext) -> RowParser:
     """Load the existing people and roles, and return the row parser."""
     people_by_email = {person.email: person for person in Person.objects.filter(organisation=context.organisation)}
@@ -121,7 +113,7 @@ def build_people_parser(context: ImportContext) -> RowParser:
         return ImportEntry(
             key=email,
             summary=f"{display_name} ({email}): {role_names}",
-            value=ImportedPerson(email, name, phone, row_roles),
+            value=NewPerson(email, name, [role.slug for role in row_roles], phone),
             skip_reason=_get_skip_reason(existing_person) if existing_person else "",
             details={"phone": phone, "status": status.label or "unknown"},
             warnings=warnings,
@@ -130,22 +122,14 @@ def build_people_parser(context: ImportContext) -> RowParser:
     return parse_row
 
 
-def add_people(context: ImportContext, entries: Sequence[ImportedPerson]) -> str:
+def add_people(context: ImportContext, entries: Sequence[NewPerson]) -> str:
     """Add the people and, if the `invite` option is set, queue their invitation emails."""
-    people = []
-    for entry in entries:
-        role_slugs = [role.slug for role in entry.roles]
-        person = lifecycle.add_person(
-            context.organisation, email=entry.email, name=entry.name, roles=role_slugs, by=context.by
-        )
-        if entry.phone:
-            lifecycle.change_contact(person, phone=entry.phone, by=context.by)
-        people.append(person)
+    people, has_pending_roles = lifecycle.add_people(context.organisation, entries, by=context.by)
     invitation_note = "No invitations were sent. You can send them from each user's page."
     if context.options.get("invite"):
         invitations.enqueue(people)
         invitation_note = "Invitation emails have been queued."
-    if list_pending_changes(*people):
+    if has_pending_roles:
         return f"{invitation_note} Some role assignments are pending approval from another user."
     return invitation_note
 
