@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
 
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import PUBLIC_URL_SOURCE, SOURCE_HOST, SOURCE_PUBLIC_URL, Environment, LivePeriod
 from apps.health.models import ConditionKind, ProbeRound, VerificationSample
 from apps.health.periods import (
@@ -46,18 +49,26 @@ def find_last_sighting(period: LivePeriod, replaced_at: datetime, *, is_restore:
 def _find_final_outage(period: LivePeriod, replaced_at: datetime) -> datetime | None:
     """Return when requests began to fail, if that was shortly before the next release was registered."""
     since = max(period.started_at, replaced_at - MAX_REGISTRATION_DELAY)
-    rounds = filter_measured(since, replaced_at).filter(environment=period.environment_id)
-    samples = VerificationSample.objects.filter(
-        observation__live_period=period,
-        source=PUBLIC_URL_SOURCE,
-        is_baseline=False,
-        requests__gt=0,
-        measured_at__range=(since, replaced_at),
-    )
-    results = list(rounds.values_list("at", "failures").union(samples.values_list("measured_at", "failures")))
+    results = _fetch_results(period.environment_id, period.pk, since, replaced_at)
     failure_times = {at for at, failures in results if failures}
     last_success_at = max({at for at, _ in results} - failure_times, default=replaced_at)
     return min((at for at in failure_times if at > last_success_at), default=None)
+
+
+@compiled_query
+def _fetch_results(
+    environment_id: UUID, period_id: UUID, since: datetime, until: datetime
+) -> QuerySet[ProbeRound, tuple[datetime, int]]:
+    rounds = filter_measured(since, until).filter(environment=environment_id)
+    samples = VerificationSample.objects.filter(
+        observation__live_period=period_id,
+        source=PUBLIC_URL_SOURCE,
+        is_baseline=False,
+        requests__gt=0,
+        measured_at__gte=since,
+        measured_at__lte=until,
+    )
+    return rounds.values_list("at", "failures").union(samples.values_list("measured_at", "failures"))
 
 
 def record_start_ups(unsaved_rounds: Sequence[ProbeRound]) -> None:

@@ -21,6 +21,7 @@ MAX_HOOKS = 24
 # Functions with the prefix that do not register a callback for another app.
 NOT_HOOKS = {
     "register_deployment": "stores a deployment",
+    "register_deployments": "stores several deployments",
     "register_device": "stores a push subscription",
     "register_event_kind": "declares a constant in an app's events.py",
     "register_keys": "compares the local keys with the stored ones",

@@ -16,6 +16,7 @@ from django.db import connection, transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Left, Lower
 
+from apps.core.array_lookups import EqualsAny
 from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
@@ -24,6 +25,10 @@ from apps.releases.identity.grouping import DeploymentIdentity, get_release_fiel
 from apps.releases.identity.names import parse_name
 
 MAX_VERSION_PATTERNS = 200  # beyond this, regrouping the whole service is cheaper than searching it
+LINK_SQL = """
+    UPDATE deployments_deployment deployment SET release_id = link.release_id, is_linked = true
+      FROM unnest(%s::uuid[], %s::uuid[]) AS link (id, release_id) WHERE deployment.id = link.id
+"""
 
 Groups = Mapping[str, Sequence[DeploymentIdentity]]
 
@@ -75,19 +80,16 @@ def _link_service(organisation_id: UUID, service_id: UUID, *, wait: bool) -> boo
         return True
 
     # New deployments can join or split existing releases, so regroup everything that is related to them.
-    deployments = Deployment.objects.filter(service_id=service_id)
-    related = _load_related(deployments, unlinked)
+    related = _load_related(service_id, unlinked)
     deployments_by_key = group_by_release(list(related))
-    current_release_ids = {deployment.release_id for deployment in related}
-    is_affected = Q(key__in=deployments_by_key) | Q(pk__in=current_release_ids)
-    old_releases = list(Release.objects.filter(is_affected, service_id=service_id))
+    current_release_ids = [deployment.release_id for deployment in related if deployment.release_id]
+    old_releases = _fetch_releases(service_id, list(deployments_by_key), current_release_ids)
     releases_by_key = _choose_releases(organisation_id, service_id, deployments_by_key, old_releases)
 
     unlinked_ids = {deployment.id for deployment in unlinked}
-    were_moved = _move_deployments(deployments, deployments_by_key, releases_by_key, already_locked_ids=unlinked_ids)
+    were_moved = _move_deployments(deployments_by_key, releases_by_key, unlinked_ids=unlinked_ids)
     if not were_moved:
         return False
-    deployments.filter(pk__in=unlinked_ids).update(is_linked=True)
     if obsolete_releases := set(old_releases) - set(releases_by_key.values()):
         Release.objects.filter(pk__in=[release.pk for release in obsolete_releases], deployments=None).delete()
     return True
@@ -100,31 +102,30 @@ def _lock_unlinked(service_id: UUID) -> QuerySet[Deployment, Any]:
 
 
 def _move_deployments(
-    deployments: QuerySet[Deployment],
-    deployments_by_key: Groups,
-    releases_by_key: Mapping[str, Release],
-    *,
-    already_locked_ids: set[UUID],
+    deployments_by_key: Groups, releases_by_key: Mapping[str, Release], *, unlinked_ids: set[UUID]
 ) -> bool:
-    """Save each release and point its deployments at it. Both mappings are keyed by `Release.key`.
+    """Save each release and link its deployments to it. Both mappings are keyed by `Release.key`.
 
-    Returns False and changes nothing if another transaction has locked a deployment that must move.
+    The caller has locked the unlinked ones. Returns False and changes nothing if another transaction has locked any
+    other deployment that must move.
     """
-    moving_ids_by_key = {}
-    ids_to_lock: set[UUID] = set()
-    for key, members in deployments_by_key.items():
-        release_id = releases_by_key[key].pk
-        moving_ids_by_key[key] = [member.id for member in members if member.release_id != release_id]
-        ids_to_lock.update(moving_ids_by_key[key])
-    ids_to_lock -= already_locked_ids
-    lockable = deployments.select_for_update(no_key=True, skip_locked=True)
+    release_ids = {
+        member.id: releases_by_key[key].pk
+        for key, members in deployments_by_key.items()
+        for member in members
+        if member.id in unlinked_ids or member.release_id != releases_by_key[key].pk
+    }
+    ids_to_lock = release_ids.keys() - unlinked_ids
+    lockable = Deployment.objects.select_for_update(no_key=True, skip_locked=True)
     newly_locked = list(lockable.filter(pk__in=ids_to_lock).values_list("pk")) if ids_to_lock else []
     if len(newly_locked) < len(ids_to_lock):
         return False
 
     for key, release in releases_by_key.items():
-        _save_release(release, get_release_fields(key, deployments_by_key[key]))
-        deployments.filter(pk__in=moving_ids_by_key[key]).update(release=release)
+        _update_release(release, get_release_fields(key, deployments_by_key[key]))
+    Release.objects.bulk_create(release for release in releases_by_key.values() if release._state.adding)
+    with connection.cursor() as cursor:
+        cursor.execute(LINK_SQL, [list(release_ids), list(release_ids.values())])
     return True
 
 
@@ -139,51 +140,66 @@ def _lock_releases(service_id: UUID, *, wait: bool) -> bool:
         return bool(is_acquired)
 
 
-def _load_identities(deployments: QuerySet[Deployment]) -> set[DeploymentIdentity]:
-    return {DeploymentIdentity(*row) for row in deployments.values_list(*DeploymentIdentity._fields)}
-
-
-def _load_related(deployments: QuerySet[Deployment], seeds: set[DeploymentIdentity]) -> Collection[DeploymentIdentity]:
+def _load_related(service_id: UUID, seeds: set[DeploymentIdentity]) -> Collection[DeploymentIdentity]:
     """Return `seeds` and every deployment that shares part of its identity with them, directly or indirectly."""
-    deployments = deployments.alias(commit_prefix=Lower(Left("commit", SHORT_COMMIT_LENGTH)))
     related = {deployment.id: deployment for deployment in seeds}
     frontier = seeds
     while frontier:
-        neighbours = deployments.filter(_build_identity_filter(frontier)).exclude(pk__in=related)
-        frontier = _load_identities(neighbours)
+        frontier = _load_neighbours(service_id, frontier, excluded_ids=list(related))
         related |= {deployment.id: deployment for deployment in frontier}
     return related.values()
 
 
-def _build_identity_filter(seeds: Collection[DeploymentIdentity]) -> Q:
-    """Match deployments that share a commit, version, digest, provider ID or release with one of `seeds`.
-
-    The queryset must define the `commit_prefix` alias.
-    """
+def _load_neighbours(
+    service_id: UUID, seeds: Collection[DeploymentIdentity], *, excluded_ids: list[UUID]
+) -> set[DeploymentIdentity]:
+    """Return the deployments that share a commit, version, digest, provider ID or release with one of `seeds`."""
     prefixes = {seed.identity.commit_hash[:SHORT_COMMIT_LENGTH] for seed in seeds if seed.identity.commit_hash}
     digests = {seed.identity.digest for seed in seeds if seed.identity.digest}
-    immutable_ids = {seed.immutable_id for seed in seeds if seed.immutable_id}
-    release_ids = {seed.release_id for seed in seeds if seed.release_id}
-    return (
-        Q(commit_prefix__in=prefixes)
-        | _build_version_filter(seeds, hashes=prefixes | digests)  # a version can embed a commit or a digest
-        | Q(image_digest__in=digests)
-        | Q(immutable_id__in=immutable_ids)
-        | Q(release__in=release_ids)
+    immutable_ids = [seed.immutable_id for seed in seeds if seed.immutable_id]
+    release_ids = [seed.release_id for seed in seeds if seed.release_id]
+    pattern = _build_version_pattern(seeds, hashes=prefixes | digests)  # a version can embed a commit or a digest
+    rows = _fetch_neighbours(
+        service_id, list(prefixes), pattern, list(digests), immutable_ids, release_ids, excluded_ids
     )
+    return {DeploymentIdentity(*row) for row in rows}
 
 
-def _build_version_filter(deployments: Collection[DeploymentIdentity], hashes: set[str]) -> Q:
+@compiled_query
+def _fetch_neighbours(
+    service_id: UUID,
+    commit_prefixes: list[str],
+    version_pattern: str | None,
+    digests: list[str],
+    immutable_ids: list[str],
+    release_ids: list[UUID],
+    excluded_ids: list[UUID],
+) -> QuerySet[Deployment, Any]:
+    is_related = (
+        Q(EqualsAny(Lower(Left("commit", SHORT_COMMIT_LENGTH)), commit_prefixes))
+        | Q(version__iregex=version_pattern)
+        | Q(EqualsAny("image_digest", digests))
+        | Q(EqualsAny("immutable_id", immutable_ids))
+        | Q(EqualsAny("release", release_ids))
+    )
+    neighbours = Deployment.objects.filter(is_related, service_id=service_id).exclude(EqualsAny("pk", excluded_ids))
+    return neighbours.values_list(*DeploymentIdentity._fields)
+
+
+def _build_version_pattern(deployments: Collection[DeploymentIdentity], hashes: set[str]) -> str | None:
     """Match version labels that contain the version number of one of `deployments`, or a commit or image hash."""
-    numbers = {parse_name(deployment.version).number for deployment in deployments}
-    # The lookarounds stop "1.2" from matching inside "11.2" or "1.2.3".
-    patterns = [rf"(?<![0-9.]){re.escape(number)}(?![0-9.])" for number in numbers if number]
-    patterns += [re.escape(hash_text) for hash_text in hashes]
-    if len(patterns) > MAX_VERSION_PATTERNS:
-        return Q(version__isnull=False)  # matching everything is cheaper than such a long search
-    if not patterns:
-        return Q(pk=None)  # matches nothing
-    return Q(version__iregex="|".join(sorted(patterns)))
+    numbers = {parse_name(deployment.version).number for deployment in deployments} - {""}
+    if len(numbers) + len(hashes) > MAX_VERSION_PATTERNS:
+        return ""  # matching everything is cheaper than such a long search
+    patterns = [re.escape(hash_text) for hash_text in sorted(hashes)]
+    if numbers:  # the lookarounds stop "1.2" from matching inside "11.2" or "1.2.3"
+        patterns.append(rf"(?<![0-9.])(?:{'|'.join(map(re.escape, sorted(numbers)))})(?![0-9.])")
+    return "|".join(patterns) or None  # None matches nothing
+
+
+@compiled_query
+def _fetch_releases(service_id: UUID, keys: list[str], ids: list[UUID]) -> QuerySet[Release]:
+    return Release.objects.filter(Q(EqualsAny("key", keys)) | Q(EqualsAny("pk", ids)), service_id=service_id)
 
 
 def _choose_releases(
@@ -207,9 +223,11 @@ def _choose_releases(
     return releases
 
 
-def _save_release(release: Release, fields: Mapping[str, object]) -> None:
+def _update_release(release: Release, fields: Mapping[str, object]) -> None:
+    """Set the fields, and save a stored release if they differ."""
     if all(getattr(release, name) == value for name, value in fields.items()):
         return
     for name, value in fields.items():
         setattr(release, name, value)
-    release.save()
+    if not release._state.adding:
+        release.save()

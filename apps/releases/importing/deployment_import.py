@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import UTC
+from functools import partial
 from string import hexdigits
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -27,7 +28,7 @@ from apps.releases.importing.import_changes import CHANGE_COLUMNS, format_change
 from apps.releases.importing.import_history import HISTORY_COLUMNS, apply_history, format_history, read_history
 from apps.releases.importing.import_statuses import STATUS_COLUMNS, read_deployment_status
 from apps.releases.targets.eligibility import annotate_eligibility, get_eligibility
-from apps.releases.tracking.registration import register_deployment
+from apps.releases.tracking.bulk_registration import RegistrationRequest, register_deployments
 from apps.web.bulk_import import (
     TIMESTAMP_QUALIFIER_COLUMNS,
     Column,
@@ -186,13 +187,16 @@ def _read_safety_columns(row: Row, good: bool | None, playbook_slugs: Collection
 
 def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str, Any]]) -> str:
     """Register the deployments, oldest first, then schedule a poll of the hosting provider for the live one."""
+    requests = []
     for row in rows:
         fields = dict(row)
         environment = fields.pop("environment")
         history = fields.pop("history")
-        started_at = timezone.now()
-        deployment = register_deployment(environment, by=import_request.by, may_go_live=history.may_go_live, **fields)
-        apply_history(deployment, history, is_new=deployment.created_at >= started_at)
+        on_stored = partial(apply_history, history=history)
+        requests.append(
+            RegistrationRequest(environment, fields, history.may_go_live, on_stored, history.depends_on_order)
+        )
+    register_deployments(requests, by=import_request.by)
     environment_ids = {row["environment"].pk for row in rows}
     Environment.objects.filter(pk__in=environment_ids).update(next_poll_at=None)  # poll immediately
     return "You can select them as rollback targets. Automatic rollbacks use only those that are known good."

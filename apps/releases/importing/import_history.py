@@ -66,6 +66,12 @@ class ImportedHistory:
         """Whether to give it a live period, which would count as evidence that it ran without an incident."""
         return self.live_state is LiveState.LIVE or (self.live_state is not LiveState.NEVER_LIVE and not self.verdicts)
 
+    @property
+    def depends_on_order(self) -> bool:
+        """Whether `apply_history` reads which deployments exist or which one is live."""
+        is_rolled_back = bool(self.verdicts & {ImportedVerdict.ROLLED_BACK, ImportedVerdict.ROLLED_BACK_FOR_INCIDENT})
+        return is_rolled_back or ImportedVerdict.VERIFICATION_FAILED in self.verdicts
+
 
 def format_history(deployment: Deployment) -> dict[str, str]:
     """Return the history cells of a deployment that was loaded with `annotate_eligibility`."""
@@ -140,7 +146,8 @@ def apply_history(deployment: Deployment, history: ImportedHistory, *, is_new: b
             rolled_back_to=others.filter(reference=history.rolled_back_to).first(),
             rolled_back_for_incident=is_for_incident,
         )
-    Deployment.objects.filter(pk=deployment.pk).update(**values)
+    if values:
+        Deployment.objects.filter(pk=deployment.pk).update(**values)
     if ImportedVerdict.VERIFICATION_FAILED in verdicts:
         record_live_release(lock_environment(deployment.environment), now)
     if is_new and ImportedVerdict.NO_EVIDENCE in verdicts:

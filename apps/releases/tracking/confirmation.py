@@ -9,9 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
+from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
+from apps.core.array_lookups import EqualsAny
+from apps.core.compiled_queries import compiled_query
 from apps.deployments import events
 from apps.deployments.models import SOURCE_REGISTRATION, Deployment, Environment
 from apps.deployments.services import get_deployment_names
@@ -96,7 +99,9 @@ def _find_last_registered(deployments: Sequence[Deployment]) -> Deployment | Non
     return max(registered, key=lambda deployment: deployment.registered_at or deployment.created_at, default=None)
 
 
-def list_candidates(environment: Environment, report: HostReport | None, reference: str = "") -> list[Candidate]:
+def list_candidates(
+    environment: Environment, report: HostReport | None, references: Sequence[str] = ()
+) -> list[Candidate]:
     """Return the known deployments to match a new registration against, so that it is not stored twice.
 
     The provider's entries come first, followed by stored deployments that it listed in the past.
@@ -106,13 +111,19 @@ def list_candidates(environment: Environment, report: HostReport | None, referen
         candidates = _build_candidates(environment, report, _load_deployments(environment, report))
     listed_ids = [candidate.deployment.pk for candidate in candidates if candidate.deployment]
 
-    confirmed = environment.deployments.filter(confirmed=True).order_by("-deployed_at", "-pk")
-    recent_ids = confirmed.values("pk")[:MAX_UNLISTED_CANDIDATES]
-    recent_or_same_reference = confirmed.filter(Q(pk__in=recent_ids) | Q(reference=reference))
-    for row in recent_or_same_reference.exclude(pk__in=listed_ids):
+    for row in _fetch_confirmed(environment.pk, list(references), listed_ids):
+        row.environment = environment
         identity = ReleaseIdentity.from_deployment(row)
         candidates.append(Candidate(identity, tuple(row.aliases), row.deployed_at, hosted=None, deployment=row))
     return candidates
+
+
+@compiled_query
+def _fetch_confirmed(environment_id: UUID, references: list[str], excluded_ids: list[UUID]) -> QuerySet[Deployment]:
+    confirmed = Deployment.objects.filter(environment=environment_id, confirmed=True).order_by("-deployed_at", "-pk")
+    recent_ids = confirmed.values("pk")[:MAX_UNLISTED_CANDIDATES]
+    recent_or_same_reference = confirmed.filter(Q(pk__in=recent_ids) | Q(EqualsAny("reference", references)))
+    return recent_or_same_reference.exclude(EqualsAny("pk", excluded_ids))
 
 
 def _list_entries(report: HostReport) -> list[HostedDeployment]:

@@ -12,10 +12,13 @@ from concurrent.futures import Future
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cache
+from uuid import UUID
 
+from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.deployments.models import Deployment, Environment
+from apps.core.compiled_queries import compiled_query
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
@@ -87,12 +90,20 @@ def is_unfit(hosted: HostedDeployment) -> bool:
 
 def get_hosting_connection(environment: Environment) -> Connection | None:
     """Return the environment's hosting connection if its provider can report what it serves, else None."""
-    hosting_links = [link for link in environment.connections.all() if link.role == "hosting"]
+    if "connections" in getattr(environment, "_prefetched_objects_cache", {}):
+        hosting_links = [link for link in environment.connections.all() if link.role == "hosting"]
+    else:
+        hosting_links = _fetch_hosting_links(environment.pk)
     if not hosting_links:
         return None
     connection = hosting_links[0].connection
     provider_class = type(get_provider(connection.provider))
     return connection if _supports_hosting(provider_class) else None
+
+
+@compiled_query
+def _fetch_hosting_links(environment_id: UUID) -> QuerySet[EnvironmentConnection]:
+    return EnvironmentConnection.objects.filter(environment=environment_id, role="hosting").select_related("connection")
 
 
 @cache

@@ -12,10 +12,11 @@ from operator import attrgetter
 from uuid import UUID
 
 from django.db.models import Min, QuerySet
-from django.db.models.functions import Least
+from django.db.models.functions import Greatest, Least
 
 from apps.core.compiled_queries import compiled_query
-from apps.deployments.models import Deployment, LivePeriod
+from apps.deployments.models import Deployment, Environment, LivePeriod
+from apps.health.period_boundaries import find_last_sighting
 from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 
 
@@ -25,6 +26,39 @@ class Activation:
 
     deployment: Deployment
     started_at: datetime
+
+
+def find_open_period(environment: Environment) -> LivePeriod | None:
+    period = next(iter(_fetch_open_period(environment.pk)), None)
+    if period:
+        period.environment = environment
+    return period
+
+
+@compiled_query
+def _fetch_open_period(environment_id: UUID) -> QuerySet[LivePeriod]:
+    return LivePeriod.objects.filter(environment=environment_id, ended_at=None)
+
+
+def build_next_period(
+    environment: Environment, current: LivePeriod | None, deployment: Deployment, since: datetime
+) -> LivePeriod:
+    """End `current`, and return the deployment's unsaved period. Call it before the environment is changed.
+
+    `current` is saved only if it is already stored.
+    """
+    if current:
+        since = max(since, current.started_at)  # a period cannot end before it starts
+        current.ended_at = since
+        current.last_seen_at = find_last_sighting(current, since, is_restore=deployment.served_at is not None)
+        if environment.waiting_since and environment.waiting_since <= current.started_at:  # it never started
+            current.serving_since = since
+        if not current._state.adding:
+            current.ended_at = Greatest(since, "started_at")  # the stored start is later if the clock was set back
+            current.save(update_fields=["ended_at", "last_seen_at", "serving_since"])
+    return LivePeriod(
+        organisation_id=environment.organisation_id, environment=environment, deployment=deployment, started_at=since
+    )
 
 
 def find_previous_period(period: LivePeriod) -> LivePeriod | None:

@@ -13,7 +13,6 @@ from zoneinfo import ZoneInfo
 
 from django.db import transaction
 from django.db.models import QuerySet
-from django.db.models.functions import Greatest
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -32,7 +31,6 @@ from apps.deployments.models import (
     format_variables,
 )
 from apps.deployments.services import get_deployment_names, lock_environment
-from apps.health.period_boundaries import find_last_sighting
 from apps.health.run_outcome import RunOutcome
 from apps.releases.tracking import fix_blocks, live_history
 from apps.releases.tracking.conditions import record_live_release
@@ -50,6 +48,9 @@ from apps.releases.verdicts import (
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may lag; a release this recent counts as the latest
+LIVE_FIELDS = (
+    "live", "live_since", "live_source", "live_seen_at", "desired", "stuck_reason", "waiting_since", "serving_since",
+)  # fmt: skip
 
 
 class RunIncident(Protocol):
@@ -208,9 +209,10 @@ def get_held_deployment(environment: Environment, pin: Pin) -> Deployment:
     return pin.deployment
 
 
-def should_assume_live(environment: Environment, deployment: Deployment, deployed_at: datetime) -> bool:
+def should_assume_live(
+    environment: Environment, deployment: Deployment, deployed_at: datetime, pin: Pin | None
+) -> bool:
     """Return True if a deployment that CI reports can be assumed live before it has been observed."""
-    pin = get_active_pin(environment)
     if pin and not _may_replace_pinned(environment, pin, deployment):
         return False
     live = environment.live
@@ -230,9 +232,9 @@ def _may_replace_pinned(environment: Environment, pin: Pin, deployment: Deployme
     return is_new and get_verdict(deployment) is None
 
 
-def format_not_live_reason(environment: Environment) -> str:
+def format_not_live_reason(environment: Environment, pin: Pin | None) -> str:
     """Return a clause for the audit event that explains why a new deployment is not live."""
-    if pin := get_active_pin(environment):
+    if pin:
         return f" (not live: releases are blocked and {environment.name} remains on {pin.deployment.version})"
     return f" (not live: {environment.live} is newer)"
 
@@ -259,15 +261,8 @@ def set_live(
         since = min(since, deployment.deployed_at)
 
     is_newly_live = _start_live_period(environment, deployment, since)
-    environment.live = deployment
-    environment.live_since = since
-    environment.live_source = source
-    environment.live_seen_at = timezone.now()
-    environment.desired = None  # the release being rolled out; the next poll sets it again if there still is one
-    environment.stuck_reason = ""
-    environment.waiting_since = environment.serving_since = None
-    rollout_fields = ["desired", "stuck_reason", "waiting_since", "serving_since"]
-    environment.save(update_fields=["live", "live_since", "live_source", "live_seen_at", *rollout_fields])
+    assign_live(environment, deployment, since=since, source=source)
+    environment.save(update_fields=LIVE_FIELDS)
     if is_newly_live and verifies:
         request_verification(deployment)
 
@@ -345,20 +340,23 @@ def describe_previous(previous: Deployment | None, deployment: Deployment) -> st
     return f"{name}, with another configuration" if change.is_configuration_changed else name
 
 
+def assign_live(environment: Environment, deployment: Deployment, *, since: datetime, source: str) -> None:
+    """Set the environment's `LIVE_FIELDS`. Does not save."""
+    environment.live = deployment
+    environment.live_since = since
+    environment.live_source = source
+    environment.live_seen_at = timezone.now()
+    environment.desired = None  # the release being rolled out; the next poll sets it again if there still is one
+    environment.stuck_reason = ""
+    environment.waiting_since = environment.serving_since = None
+
+
 def _start_live_period(environment: Environment, deployment: Deployment, since: datetime) -> bool:
     """Close the previous deployment's live period and open this one's. Return False if it is already live."""
-    if current := environment.live_periods.filter(ended_at=None).first():
-        if current.deployment_id == deployment.pk:
-            return False
-        since = max(since, current.started_at)  # a period cannot end before it starts
-        current.ended_at = Greatest(since, "started_at")  # the stored start is later if the clock was set back
-        current.last_seen_at = find_last_sighting(current, since, is_restore=deployment.served_at is not None)
-        if environment.waiting_since and environment.waiting_since <= current.started_at:  # it never started
-            current.serving_since = since
-        current.save(update_fields=["ended_at", "last_seen_at", "serving_since"])
-    environment.live_periods.create(
-        organisation_id=environment.organisation_id, deployment=deployment, started_at=since
-    )
+    current = live_history.find_open_period(environment)
+    if current and current.deployment_id == deployment.pk:
+        return False
+    live_history.build_next_period(environment, current, deployment, since).save()
     return True
 
 
@@ -368,6 +366,11 @@ def request_verification(deployment: Deployment) -> None:
     An earlier failure stands in the meantime. So does an earlier pass, unless it was rolled back for an incident since.
     """
     stored = Deployment.objects.get(pk=deployment.pk)  # a verdict may have been stored since `deployment` was loaded
+    deployment.save(update_fields=assign_next_attempt(deployment, stored))
+
+
+def assign_next_attempt(deployment: Deployment, stored: Deployment) -> list[str]:
+    """Give the deployment the verification attempt that follows that of `stored`. Return the fields to save."""
     values = {
         "verification_state": VerificationState.PENDING,
         "verification_reason": QUEUED_REASON,
@@ -377,7 +380,7 @@ def request_verification(deployment: Deployment) -> None:
     }
     for name, value in values.items():
         setattr(deployment, name, value)
-    deployment.save(update_fields=list(values))
+    return list(values)
 
 
 def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
