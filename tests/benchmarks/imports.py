@@ -1,6 +1,6 @@
 """CPU time and statements of the bulk imports, in the portal and in Postgres.
 
-The requests run in-process, each import in a new organisation. No worker runs, so event handlers are not included.
+The requests run in-process, each import in a new organisation. No worker runs, so only eager event handlers count.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from tests.providers.factories import ConnectionFactory
 from tests.support.clients import make_api_client, sign_in
 
 FIRST_DEPLOYED_AT = datetime(2025, 1, 1, tzinfo=UTC)
-WARM_UP_ROWS = 20
+WARM_UP_ROWS = 10
 
 
 class Case(NamedTuple):
