@@ -910,7 +910,11 @@ AS $function$
 DECLARE
   s record;
 BEGIN
-  FOR s IN SELECT * FROM jsonb_to_recordset(selectors) AS selector (kind text, subject_id uuid, part text) LOOP
+  -- Each subject is read once, however many of its parts are selected.
+  FOR s IN SELECT selector.kind, selector.subject_id, array_agg(selector.part) AS parts,
+                  bool_or(selector.part IS NULL) AS has_all_parts
+             FROM jsonb_to_recordset(selectors) AS selector (kind text, subject_id uuid, part text)
+            GROUP BY selector.kind, selector.subject_id LOOP
     RETURN QUERY
       SELECT s.kind, v.subject_id, v.part, (array_agg(v.content) FILTER (WHERE v.is_approved))[1],
              (array_agg(v.content) FILTER (WHERE NOT v.is_approved))[1]
@@ -920,7 +924,7 @@ BEGIN
                          AND coalesce(s.subject_id, 'ffffffff-ffff-ffff-ffff-ffffffffffff')
               UNION ALL
               SELECT c.*, false FROM read_configuration(organisation, s.kind, s.subject_id) c) v
-       WHERE s.part IS NULL OR v.part = s.part GROUP BY v.subject_id, v.part;
+       WHERE s.has_all_parts OR v.part = ANY (s.parts) GROUP BY v.subject_id, v.part;
   END LOOP;
 END $function$;
 
@@ -1462,9 +1466,12 @@ CREATE OR REPLACE FUNCTION public.has_other_baseline_approver(organisation uuid,
  STABLE
 AS $function$
 BEGIN
-  RETURN EXISTS (SELECT FROM list_usable_assignments(organisation) a
-                  WHERE a.person_id <> person AND 'approve' = ANY (a.permissions)
-                    AND is_permission_approved(a.id, 'approve', NULL));
+  -- Without MATERIALIZED, Postgres looks up every assignment in the baseline before it applies the other conditions.
+  RETURN EXISTS (
+    WITH approving AS MATERIALIZED (
+      SELECT a.id FROM list_usable_assignments(organisation) a
+       WHERE a.person_id <> person AND 'approve' = ANY (a.permissions))
+    SELECT FROM approving WHERE is_permission_approved(approving.id, 'approve', NULL));
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.identity_match_keys(email text, name text)
