@@ -23,13 +23,12 @@ from django.db.models import (
     OuterRef,
     Q,
     QuerySet,
-    Subquery,
     UUIDField,
     Value,
     When,
 )
 from django.db.models.functions import JSONObject
-from django.db.models.lookups import Exact
+from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.permissions import Visibility, filter_by_visibility
@@ -42,12 +41,12 @@ from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environ
 from apps.health.conditions import list_open_conditions
 from apps.health.periods import PERIOD_FIELDS
 from apps.health.samples import Point, get_recent_error_rates
-from apps.health.status import Health, get_health_by_environment
+from apps.health.status import Health, HealthFinding, get_health_by_environment, list_other_findings
 from apps.health.warning_kinds import WarningKind
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.paging.models import Page
 from apps.readiness.results import ReadinessState
-from apps.releases.targets import TargetStatus, annotate_eligibility
+from apps.releases.targets import match_incident_cause
 from apps.releases.verdicts import build_has_verdict_filter
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepKind, StepState
@@ -122,7 +121,7 @@ class Overview:
     @cached_property
     def health(self) -> Mapping[UUID, Health]:
         """The state and error rate of every environment. Use `load_rows` for a health text."""
-        return get_health_by_environment(list(self.environments.values()), count_requests=not self.is_paginated)
+        return self._load_health(list(self.environments.values()), count_requests=not self.is_paginated)
 
     @cached_property
     def rollbacks(self) -> list[Rollback]:
@@ -211,8 +210,16 @@ class Overview:
 
     def load_rows(self, environments: Sequence[Environment]) -> list[EnvironmentRow]:
         environment_ids = [environment.pk for environment in environments]
-        health = get_health_by_environment(environments) if self.is_paginated else self.health
+        health = self._load_health(environments, count_requests=True) if self.is_paginated else self.health
         return build_rows(environment_ids, health, self.rollbacks, self.visibility)
+
+    @cached_property
+    def _other_findings(self) -> list[HealthFinding]:
+        return list_other_findings(self.environments.values(), timezone.now())
+
+    def _load_health(self, environments: Sequence[Environment], *, count_requests: bool) -> dict[UUID, Health]:
+        findings = self._other_findings
+        return get_health_by_environment(environments, count_requests=count_requests, other_findings=findings)
 
     def _has_production_problem(self, environment: Environment) -> bool:
         return environment.is_production and self._get_rank(environment) <= NOT_READY
@@ -240,10 +247,7 @@ def _build_stored_rank() -> Case:
         HAS_FAILED_VERIFICATION | is_rolled_back_or_known_bad, pk=OuterRef("live")
     )
     suspected_releases = Incident.objects.active().filter(drill__isnull=True).values("suspect__release")
-    # A past incident's cause may have been cleared since. Its status is expensive, so compute it only for those.
-    was_blamed = Q(live__release__in=Incident.objects.exclude(suspect__release=None).values("suspect__release"))
-    live_status = annotate_eligibility(Deployment.objects.filter(pk=OuterRef("live"))).values_list(F("target_status"))
-    is_incident_cause = Exact(Subquery(live_status), TargetStatus.INCIDENT_CAUSE.value)
+    blamed_live_release = Deployment.objects.filter(match_incident_cause(), ~Q(confirmed=False), pk=OuterRef("live"))
     has_unexpected_blocker = Func(
         "readiness__results", Value(UNEXPECTED_BLOCKERS_PATH), function="jsonb_path_exists", output_field=BooleanField()
     )
@@ -251,7 +255,7 @@ def _build_stored_rank() -> Case:
     is_in_transition = Q(host_report__contains={"is_starting": True}) | Q(host_report__contains={"is_switching": True})
     return Case(
         When(live__release__in=suspected_releases, then=BAD_RELEASE),
-        When(was_blamed & Q(is_incident_cause), then=BAD_RELEASE),
+        When(Exists(blamed_live_release), then=BAD_RELEASE),
         When(Exists(bad_live_release), then=BAD_RELEASE),
         When(~Q(stuck_reason=""), then=BAD_RELEASE),  # a rollout has failed to replace the serving release
         When(Q(host_report__has_key="live_problem") & ~is_in_transition, then=BAD_RELEASE),

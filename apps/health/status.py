@@ -11,17 +11,18 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
-from functools import partial
+from itertools import chain
 from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.core.hooks import HookList
 from apps.deployments.models import Environment
 from apps.health.page_changes import find_round_changes, get_current_changes
-from apps.health.periods import Period, PeriodKind, get_current_period, get_current_periods
+from apps.health.periods import PERIOD_FIELDS, Period, PeriodKind, get_current_period, get_current_periods
 from apps.health.samples import MAX_WINDOW, CurrentErrors, readings
 from apps.health.samples.current_errors import RecentRound, summarize_rounds
 from apps.health.signals import format_percent
@@ -228,24 +229,30 @@ def register_measurement_source(source: MeasurementSource) -> None:
 
 
 def get_health_by_environment(
-    environments: Collection[Environment], now: datetime | None = None, *, count_requests: bool = True
+    environments: Collection[Environment],
+    now: datetime | None = None,
+    *,
+    count_requests: bool = True,
+    other_findings: Iterable[HealthFinding] | None = None,
 ) -> dict[UUID, Health]:
     """Return the health of each environment by id. One query per source, regardless of their number.
 
     `count_requests=False` is faster for hundreds of environments. Its only effect is that texts omit the sample size.
+    Pass `other_findings` if `list_other_findings` has just been called for these environments.
     """
     if not environments:
         return {}
     now = now or timezone.now()
     measurements: dict[UUID, list[Measurement]] = defaultdict(list)
     warnings: dict[UUID, list[HealthWarning]] = defaultdict(list)
-    synthetic_source: MeasurementSource = partial(_iter_synthetic_findings, count_requests=count_requests)
-    for source in (synthetic_source, *_sources, _iter_host_findings, _iter_page_warnings, _iter_text_warnings):
-        for environment_id, finding in source(environments, now):
-            if isinstance(finding, Measurement):
-                measurements[environment_id].append(finding)
-            else:
-                warnings[environment_id].append(finding)
+    if other_findings is None:
+        other_findings = list_other_findings(environments, now)
+    synthetic_findings = _iter_synthetic_findings(environments, now, count_requests=count_requests)
+    for environment_id, finding in chain(synthetic_findings, other_findings):
+        if isinstance(finding, Measurement):
+            measurements[environment_id].append(finding)
+        else:
+            warnings[environment_id].append(finding)
     paused_ids = readings.find_paused(environments, now)
     return {
         environment.pk: Health(
@@ -255,6 +262,12 @@ def get_health_by_environment(
         )
         for environment in environments
     }
+
+
+def list_other_findings(environments: Collection[Environment], now: datetime) -> list[HealthFinding]:
+    """Return the findings of every source except the rounds of synthetic checks."""
+    sources = (*_sources, _iter_host_findings, _iter_page_warnings, _iter_text_warnings)
+    return [finding for source in sources for finding in source(environments, now)] if environments else []
 
 
 def _iter_synthetic_findings(
@@ -353,13 +366,18 @@ def _iter_host_findings(environments: Collection[Environment], now: datetime) ->
     # Long lists defer the report because it is large, so load only those that list a process or a fault.
     deferred_ids = {environment.pk for environment in environments} - {environment.pk for environment in loaded}
     if deferred_ids:
-        has_process = Q(host_report__has_key="processes") & ~Q(host_report__processes={})
-        has_fault = Q(host_report__has_any_keys=["live_problem", "restarted_at"])
-        reporting = Environment.objects.filter(match_ids("pk", deferred_ids), has_process | has_fault)
-        loaded += reporting.only("host_report", "live_since")
+        loaded += _fetch_host_reports(list(deferred_ids))
     for environment in loaded:
         if finding := _judge_host_report(environment, now):
             yield environment.pk, finding
+
+
+@compiled_query
+def _fetch_host_reports(environment_ids: list[UUID]) -> QuerySet[Environment]:
+    has_process = Q(host_report__has_key="processes") & ~Q(host_report__processes={})
+    has_fault = Q(host_report__has_any_keys=["live_problem", "restarted_at"])
+    reporting = Environment.objects.filter(match_ids("pk", environment_ids), has_process | has_fault)
+    return reporting.only("host_report", *PERIOD_FIELDS)  # `live_problem` reads whether the release has started
 
 
 def _judge_host_report(environment: Environment, now: datetime) -> Measurement | HealthWarning | None:

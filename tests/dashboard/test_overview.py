@@ -9,11 +9,12 @@ from django.utils import timezone
 
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.dashboard.inbox import build_inbox
-from apps.dashboard.overview import Overview
+from apps.dashboard.overview import BAD_RELEASE, Overview
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.readiness.models import EnvironmentReadiness
-from apps.releases.marking import mark_unfit
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.targets import TargetStatus, get_eligibility
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.dashboard.support import create_page
@@ -100,6 +101,22 @@ def test_incident_page_agrees_with_the_overview_about_a_blamed_release(regions, 
 
     for path, count in (("/", 3), (incident.get_absolute_url(), 2)):
         assert browser.get(path).text.count('title="Release was identified as a cause"') == count
+
+
+def test_cause_of_a_resolved_incident_is_ranked_as_bad_until_it_is_marked_as_good(regions, commander):
+    def list_blamed():
+        ranks = Overview(eu.organisation_id, FULL_VISIBILITY).stored_ranks
+        blamed = [row for row in regions if get_eligibility(row.live).status == TargetStatus.INCIDENT_CAUSE]
+        assert [row for row in regions if ranks[row.pk] == BAD_RELEASE] == blamed
+        return blamed
+
+    eu, us, ap = regions
+    IncidentFactory(environment=eu)
+    Incident.objects.update(suspect=eu.live, state="resolved", resolved_at=timezone.now())
+    assert list_blamed() == [eu, us, ap]
+
+    mark_good(us.live, by=commander, reason="The fault was in the EU database.")
+    assert list_blamed() == [eu, ap]
 
 
 def test_environment_list_shows_only_visible_environments(regions):

@@ -11,9 +11,11 @@ from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.defaults import list_unstaffed_rules
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.dashboard.overview import Overview
+from apps.deployments.models import Environment
 from apps.health.models import ProbeRound
 from apps.health.samples.readings import get_current_errors
 from apps.health.status import get_health
+from apps.health.warning_kinds import WarningKind
 from apps.incidents.events import NOTE_ADDED
 from apps.releases.targets import get_eligibility
 from apps.rollbacks.engine import worker
@@ -70,6 +72,22 @@ def test_paginated_overview_agrees_with_the_environments_own_health(db, monkeypa
     assert get_health_state(overview.health[environment.pk]) == get_health_state(expected) == state
     assert overview.health[environment.pk].synthetic_error_percent == expected.synthetic_error_percent
     assert [row.health for row in overview.environment_rows] == [expected]
+
+
+def test_paginated_overview_reads_host_reports_once(regions, monkeypatch):
+    def count_queries(reporting):
+        report = {"at": timezone.now().isoformat(), "live_problem": "Service web is unhealthy."}
+        Environment.objects.filter(pk__in=[row.pk for row in reporting]).update(host_report=report)
+        overview = Overview(regions[0].organisation_id, FULL_VISIBILITY)
+        with CaptureQueriesContext(connection) as queries:
+            assert overview.environment_rows[0].health.has_warning(WarningKind.UNSTABLE)
+        assert sum(health.has_warning(WarningKind.UNSTABLE) for health in overview.health.values()) == len(reporting)
+        assert sum("restarted_at" in query["sql"] for query in queries) == 1
+        return len(queries)
+
+    monkeypatch.setattr("apps.dashboard.overview.MAX_LISTED_ENVIRONMENTS", 1)
+
+    assert count_queries(regions[:1]) == count_queries(regions)
 
 
 def test_long_list_has_the_same_targets_and_statuses(scenario, monkeypatch):

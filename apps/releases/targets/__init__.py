@@ -20,6 +20,7 @@ from apps.releases.targets.eligibility import (
     filter_eligible,
     filter_only_skipped,
     get_eligibility,
+    match_incident_cause,
     select_fault,
 )
 from apps.releases.targets.history import annotate_history, get_history

@@ -23,7 +23,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Case, Exists, F, Func, OuterRef, Q, QuerySet, Subquery, Value, When
 from django.db.models.functions import Cast, Coalesce, Greatest, JSONObject, Now
-from django.db.models.lookups import Exact, GreaterThan, In
+from django.db.models.lookups import Exact, GreaterThan, In, IsNull
 
 from apps.accounts.permissions import Scope, Visibility
 from apps.core.array_lookups import EqualsAny
@@ -203,10 +203,9 @@ def select_fault(deployment_field: str) -> Subquery:
 def filter_only_skipped(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
     """Filter to the deployments that a rollback passed over, and that have no evidence of their own against them."""
     cleared_at = _build_cleared_time()
-    marked_good_at = Coalesce(_select_latest_event_time(events.MARKED_GOOD), Value(NEVER))
     has_evidence = Case(
         When(Exists(Deployment.objects.filter(_match_same_release(), good=False)), then=True),
-        When(GreaterThan(_select_cause_time(), marked_good_at), then=True),
+        When(match_incident_cause(), then=True),
         When(GreaterThan(_select_failure_time(), cleared_at), then=True),
         When(GreaterThan(_select_adverse_evidence_time(), cleared_at), then=True),
         default=False,
@@ -282,15 +281,13 @@ def _filter_earlier_deployments() -> QuerySet[Deployment]:
 def _build_status() -> Case:
     """Return the SQL expression for a deployment's `TargetStatus`. The first matching rule wins."""
     # A user who marks a deployment as good overrides its earlier incidents and failed verifications.
-    marked_good_at = Coalesce(_select_latest_event_time(events.MARKED_GOOD), Value(NEVER))
     has_failed = GreaterThan(_select_failure_time(), _build_cleared_time())
     has_adverse_evidence = GreaterThan(_select_adverse_evidence_time(), _build_cleared_time())
-    has_caused_incident = GreaterThan(_select_cause_time(), marked_good_at)
     was_rolled_back_or_marked_bad = build_has_verdict_filter()
     return Case(
         When(confirmed=False, then=Value(TargetStatus.UNCONFIRMED.value)),  # the hosting provider does not list it
         When(was_rolled_back_or_marked_bad, then=_build_verdict_status()),
-        When(has_caused_incident, then=Value(TargetStatus.INCIDENT_CAUSE.value)),
+        When(match_incident_cause(), then=Value(TargetStatus.INCIDENT_CAUSE.value)),
         When(HAS_PASSED_VERIFICATION & ~Q(Exists(_filter_suspects())), then=Value(TargetStatus.VERIFIED.value)),
         When(has_failed, then=Value(TargetStatus.VERIFICATION_FAILED.value)),
         When(has_adverse_evidence, then=Value(TargetStatus.POSSIBLY_FAULTY.value)),
@@ -392,13 +389,13 @@ def _select_release_event_time(kind: EventKind) -> Subquery:
     return Subquery(latest_first.values("at")[:1])
 
 
-def _select_cause_time() -> Subquery:
-    """Select when an incident last blamed the outer deployment's release, in its own environment or in production.
+def match_incident_cause() -> IsNull:
+    """Match a deployment whose release was blamed, here or in production, since it was last marked as good.
 
-    If the deployment was never marked as good, the incident's declaration time is used instead.
     Nested scalar subqueries make Postgres follow the indexes; with joins it scans all incidents for each deployment.
     """
-    is_in_production = ~non_production_filter("environment__")
+    production = Environment.objects.filter(~non_production_filter(), pk=OuterRef("environment"))
+    is_in_production = Q(IsNull(Subquery(production.order_by().values("pk")), False))
     is_here_or_in_production = Q(environment=OuterRef("environment")) | is_in_production
     # Ignore a deployment that was rolled back to the same release: its configuration was at fault, not the code.
     same_code_target = Deployment.objects.filter(pk=OuterRef("rolled_back_to"), release=OuterRef("release"))
@@ -408,12 +405,11 @@ def _select_cause_time() -> Subquery:
 
     # Finding `named_at` reads all of an incident's events, and it matters only for the comparison with a mark.
     # Queries nest as: deployment > suspects > their incidents > the deployment's marks.
-    was_marked_good = Exists(_filter_events(events.MARKED_GOOD, lambda name: OuterRef(OuterRef(OuterRef(name)))))
-    blamed_at = Case(When(was_marked_good, then="named_at"), default="declared_at")
-    blaming_incidents = get_causes().filter(suspect=OuterRef("pk")).values(blamed_at=blamed_at)
-    last_named_at = Subquery(blaming_incidents.order_by("-blamed_at")[:1])
-    latest_first = suspects.annotate(last_named_at=last_named_at).order_by(F("last_named_at").desc(nulls_last=True))
-    return Subquery(latest_first.values("last_named_at")[:1])
+    marks = _filter_events(events.MARKED_GOOD, lambda name: OuterRef(OuterRef(OuterRef(name))))
+    marked_good_at = Subquery(marks.order_by("-time").values("time")[:1])
+    is_standing = Case(When(Exists(marks), then=GreaterThan(F("named_at"), marked_good_at)), default=True)
+    incident_id = Subquery(get_causes().filter(is_standing, suspect=OuterRef("pk")).order_by().values("pk")[:1])
+    return IsNull(Subquery(suspects.filter(IsNull(incident_id, False)).order_by().values("pk")[:1]), False)
 
 
 def _select_failure_time() -> Subquery:
