@@ -15,7 +15,7 @@ from apps.incidents import lifecycle
 from apps.incidents.impact import add_environments
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
-from apps.rollbacks.diagnosis import Advice, diagnose, load_reports
+from apps.rollbacks.diagnosis import Advice, diagnose, load_reports, load_states
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
@@ -291,6 +291,22 @@ def test_undo_claims_no_fault_in_a_release_that_never_failed(story):
     Deployment.objects.filter(version="v2").update(verification_state="failed")
     record_stored_facts()
     assert read_title(story) == "Deploy a fix"
+
+
+def test_earlier_runs_are_reported_without_loading_their_details(story):
+    def count_queries():
+        environments = list(Environment.objects.all())
+        with CaptureQueriesContext(connection) as queries:
+            report = load_reports(environments)[story.environment.pk]
+        return len(report.done), len(queries)
+
+    story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
+    done_count, query_count = count_queries()
+    story.roll_back("v1", "v0", ago=3000, stored_outcome=HELPED)
+
+    assert count_queries() == (done_count + 1, query_count)
+    last, earlier = load_states([story.environment])[story.environment.pk].approved_runs
+    assert (Rollback.target.is_cached(last), Rollback.target.is_cached(earlier)) == (True, False)
 
 
 def test_reports_take_the_same_number_of_queries_for_any_number_of_environments(story):

@@ -12,7 +12,7 @@ from apps.health.models import Condition, ConditionKind
 from apps.incidents.causes import MAX_DETECTION_DELAY
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Severity
-from apps.rollbacks.diagnosis.state import EXTERNAL_KINDS, OpenIncident, State
+from apps.rollbacks.diagnosis.state import EXTERNAL_KINDS, OpenIncident, State, find_last_change, find_last_switch
 from apps.rollbacks.diagnosis.statements import Advice, NextStep, Observation, Rule
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import can_undo
@@ -166,8 +166,7 @@ def _describe_urgent_problem(row: OpenIncident, state: State) -> str:
 
 
 def _was_restored(state: State, release: Deployment) -> bool:
-    switches = (run for run in state.approved_runs if run.target_id != run.previous_id and run.first_call_at)
-    run = next(switches, None)
+    run = find_last_switch(state.approved_runs)
     if run is None or run.purpose is not RunPurpose.ROLL_BACK or not run.is_target(release):
         return False
     is_later = run.finished_at is not None and release.deployed_at > run.finished_at
@@ -189,7 +188,7 @@ def _finish_recovery(state: State) -> NextStep | None:
     run = _find_last_remedy(state)
     if run is None or _has_failed_since(state, _get_run_time(run)):
         return None
-    if run.pk not in state.recovered_run_ids and not (run.outcome and run.outcome.has_recovered):
+    if not state.has_recovered and not (run.outcome and run.outcome.has_recovered):
         return None
     if any(row.incident == get_survivor(run.incident) for row in state.incidents):
         evidence = Observation(_get_run_time(run), f"{run.reference} completed. The failure has ended.")
@@ -205,8 +204,7 @@ def _finish_recovery(state: State) -> NextStep | None:
 
 def _find_last_remedy(state: State) -> Rollback | None:
     """Return the last run that changed anything, if it is a remedy that succeeded."""
-    runs = (run for run in state.approved_runs if run.first_call_at or run.state == RollbackState.SUCCEEDED)
-    run = next(runs, None)
+    run = find_last_change(state.approved_runs)
     return run if run and run.purpose.is_remedy and run.state == RollbackState.SUCCEEDED else None
 
 

@@ -10,10 +10,12 @@ from enum import StrEnum
 from operator import attrgetter
 from uuid import UUID
 
-from django.db.models import F, Window
+from django.db.models import F, Q, QuerySet, Window
 from django.db.models.functions import RowNumber
+from django.db.models.lookups import IsNull
 
 from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.databases.observed_changes import ObservedChange, group_observed_changes
 from apps.deployments.models import Deployment, Environment, LivePeriod
 from apps.releases.identity import has_same_build
@@ -85,15 +87,19 @@ def load_histories(environments: Sequence[Environment], until: datetime | None =
 
 
 def _group_periods(environment_ids: list[UUID], until: datetime | None) -> dict[UUID, list[LivePeriod]]:
-    periods = LivePeriod.objects.filter(match_ids("environment", environment_ids))
-    if until:
-        periods = periods.filter(started_at__lte=until)
-    position = Window(RowNumber(), partition_by="environment", order_by=F("started_at").desc())
-    latest = periods.annotate(position=position).filter(position__lte=MAX_PERIODS)
     by_environment: dict[UUID, list[LivePeriod]] = defaultdict(list)
-    for period in latest.select_related("deployment").defer("assets").order_by("started_at"):
+    for period in _fetch_latest_periods(environment_ids, until):
         by_environment[period.environment_id].append(period)
     return by_environment
+
+
+@compiled_query
+def _fetch_latest_periods(environment_ids: list[UUID], until: datetime | None) -> QuerySet[LivePeriod]:
+    has_started = Q(IsNull(until, True)) | Q(started_at__lte=until)
+    periods = LivePeriod.objects.filter(match_ids("environment", environment_ids), has_started)
+    position = Window(RowNumber(), partition_by="environment", order_by=F("started_at").desc())
+    latest = periods.annotate(position=position).filter(position__lte=MAX_PERIODS).values("pk")
+    return LivePeriod.objects.filter(pk__in=latest).select_related("deployment").defer("assets").order_by("started_at")
 
 
 def _iter_release_changes(periods: Sequence[LivePeriod], started_at: datetime) -> Iterator[Change]:

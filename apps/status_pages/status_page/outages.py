@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Q, QuerySet
@@ -12,6 +13,7 @@ from django.db.models import Q, QuerySet
 from apps.accounts.permissions import Principal
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.rules import evaluate_policy
+from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.health.samples import is_stale
@@ -55,7 +57,8 @@ def load_outages(outages: QuerySet[Outage]) -> list[ReviewedOutage]:
     """Return the outages with their decisions, oldest first. One query if none is undecided."""
     rows = list(outages.select_related("environment").order_by("since"))
     undecided = [row for row in rows if not row.decision and not row.dates]
-    incidents = _list_dismissed_incidents(undecided) if undecided else []
+    environment_ids = list({row.environment_id for row in undecided})
+    incidents = _fetch_dismissed_incidents(environment_ids, undecided[0].since) if undecided else []
     return [ReviewedOutage(row, row.decision or _find_incident_decision(row, incidents)) for row in rows]
 
 
@@ -74,11 +77,11 @@ def match_not_public() -> Q:
     return Q(public_update_waiver__isnull=False) & ~match_published()
 
 
-def _list_dismissed_incidents(outages: Sequence[Outage]) -> list[Incident]:
-    """`outages` are oldest first."""
-    incidents = Incident.objects.affecting_any({outage.environment_id for outage in outages})
-    return list(
-        incidents.exclude(resolved_at__lt=outages[0].since)
+@compiled_query
+def _fetch_dismissed_incidents(environment_ids: list[UUID], since: datetime) -> QuerySet[Incident]:
+    return (
+        Incident.objects.affecting_ids(environment_ids)
+        .filter(Q(resolved_at=None) | Q(resolved_at__gte=since))
         .exclude(merged_into__in=Incident.objects.filter(match_published()))
         .annotate(is_not_public=match_not_public())
         .filter(Q(is_not_public=True) | IS_FALSE_POSITIVE)
