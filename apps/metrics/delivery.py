@@ -20,6 +20,7 @@ from django.db.models.functions import Coalesce, JSONObject, Least
 from django.utils import timezone
 
 from apps.accounts.permissions import Visibility, filter_by_visibility
+from apps.core.array_lookups import match_ids
 from apps.deployments.models import PURPOSE_FIELDS, Deployment, Environment, RunPurpose, Service, non_production_filter
 from apps.incidents.causes import get_causes
 from apps.incidents.duplicates import select_survivor_field
@@ -33,6 +34,12 @@ from apps.releases.verdicts import filter_service_wide_rollbacks
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
+
+# What `Failure` and `get_recovery` read of an incident.
+RECOVERY_FIELDS = (
+    *("organisation", "environment", "started_at", "resolved_at", "marked_resolved_at"),
+    *("rto_minutes", "service__rto_minutes"),
+)
 
 
 @dataclass(frozen=True)
@@ -135,8 +142,9 @@ def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
 
     first_deployments = _list_first_deployments(environment_ids, selection)
     tracked_since_by_service = _get_tracking_starts(environment_ids, selection)
-    suspect_ids = [pk for deployment in first_deployments for pk in deployment.suspect_ids]
-    failures_by_release = _collect_failures(Deployment.objects.filter(pk__in=suspect_ids), selection.visibility)
+    suspect_ids = [UUID(pk) for deployment in first_deployments for pk in deployment.suspect_ids]
+    suspects = Deployment.objects.filter(match_ids("pk", suspect_ids))
+    failures_by_release = _collect_failures(suspects, selection.visibility) if suspect_ids else {}
 
     releases_by_service: dict[UUID, list[ReleaseOutcome]] = defaultdict(list)
     for service_id, release_id, version, deployed_at, _ in first_deployments:
@@ -169,7 +177,7 @@ def _select_environments(selection: Selection) -> QuerySet[Environment]:
 
 def _list_first_deployments(environment_ids: list[UUID], selection: Selection) -> list[_FirstDeployment]:
     """Return each release's first deployment to one of these environments, if it is in the selected period."""
-    production = Deployment.objects.filter(environment__in=environment_ids).order_by()
+    production = Deployment.objects.filter(match_ids("environment", environment_ids)).order_by()
     is_earlier = Q(deployed_at__lt=OuterRef("deployed_at"))
     wins_tie = Q(deployed_at=OuterRef("deployed_at"), pk__lt=OuterRef("pk"))
     has_run = Exists(Rollback.objects.filter(previous=OuterRef("pk")))
@@ -245,22 +253,22 @@ def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility)
     is_cause = Q(pk=Subquery(get_causes().filter(pk=OuterRef("pk")).order_by().values("pk")[:1]))
     cause_ids = set(candidates.filter(is_cause).values_list("pk", flat=True))
     incidents = (
-        Incident.objects.filter(pk__in=cause_ids)
+        Incident.objects.filter(match_ids("pk", cause_ids))
         .annotate(suspect_release_id=_select_release_id("suspect"))
         .select_related("service", "merged_into__service")
+        .only(*RECOVERY_FIELDS, *(f"merged_into__{name}" for name in RECOVERY_FIELDS))
         .prefetch_related("affected_environments", "merged_into__affected_environments")
-        .in_bulk()
     )
 
     failures: dict[UUID, Failure] = defaultdict(Failure)
-    for incident in incidents.values():
+    survivors = {incident.pk: copy_for_viewer(incident.merged_into or incident, visibility) for incident in incidents}
+    for incident in incidents:
         if incident.suspect_release_id:
-            survivor = incident.merged_into or incident
-            failures[incident.suspect_release_id].incidents.add(copy_for_viewer(survivor, visibility))
+            failures[incident.suspect_release_id].incidents.add(survivors[incident.pk])
     for run in runs:
-        if run.survivor_id in incidents:
+        if run.survivor_id in survivors:
             failure = failures[run.previous_release_id]
-            failure.incidents.add(copy_for_viewer(incidents[run.survivor_id], visibility))
+            failure.incidents.add(survivors[run.survivor_id])
             if run.state == RollbackState.SUCCEEDED and run.finished_at:
                 failure.rollback_times.append(run.finished_at)
 

@@ -175,8 +175,9 @@ def build_release_chart(selection: Selection, delivery: Sequence[DeliveryMetrics
 
 def build_rollback_chart(selection: Selection) -> ColumnChart:
     """Chart how long the latest successful rollbacks waited for approval, and how long they then took."""
+    cases = select_cases(selection, TIME_TO_ROLLBACK).select_related(None).select_related("group")
     # The extra row reveals whether older rollbacks were left out.
-    newest_first = list(select_cases(selection, TIME_TO_ROLLBACK).order_by("-approved_at")[: MAX_ROLLBACKS + 1])
+    newest_first = list(cases.order_by("-approved_at")[: MAX_ROLLBACKS + 1])
     runs = newest_first[:MAX_ROLLBACKS]
     unit = _choose_unit([run.group_or_self.finished_at - run.proposed_at for run in runs])
     columns = []
