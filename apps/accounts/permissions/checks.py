@@ -38,13 +38,13 @@ GRANTED_PERMISSIONS_SQL = """
      WHERE holding.person_id = %s AND account.id = %s AND account.is_active
   GROUP BY 1, 2
 """
+# Each holder is looked up by ID. For a join, Postgres reads all users once for every role.
 ROLE_PERMISSIONS_SQL = """
     SELECT role.slug, role.name, role.rights,
            ARRAY(SELECT unnest(given.rights) || ' ' || coalesce(given.environment_id, given.service_id)
                    FROM accounts_grant AS given WHERE given.role_id = role.id),
-           (SELECT min(person.name) FROM accounts_roleholding AS holding
-              JOIN accounts_person AS person ON person.id = holding.person_id AND person.active
-             WHERE holding.role_id = role.id),
+           (SELECT min((SELECT name FROM accounts_person WHERE id = holding.person_id AND active))
+              FROM accounts_roleholding AS holding WHERE holding.role_id = role.id),
            (SELECT has_legacy_approval_defaults FROM accounts_organisation WHERE id = role.organisation_id)
       FROM accounts_role AS role WHERE role.organisation_id = %s ORDER BY role.name
 """
