@@ -58,7 +58,8 @@ def load_outages(outages: QuerySet[Outage]) -> list[ReviewedOutage]:
     """Return the outages with their decisions, oldest first. One query if none is undecided."""
     rows = list(outages.select_related("environment").order_by("since"))
     undecided = [row for row in rows if not row.decision and not row.dates]
-    incidents = _list_dismissed_incidents(undecided) if undecided else []
+    environment_ids = list({row.environment_id for row in undecided})
+    incidents = _fetch_dismissed_incidents(environment_ids, undecided[0].since) if undecided else []
     return [ReviewedOutage(row, row.decision or _find_incident_decision(row, incidents)) for row in rows]
 
 
@@ -77,11 +78,11 @@ def match_not_public() -> Q:
     return Q(public_update_waiver__isnull=False) & ~match_published()
 
 
-def _list_dismissed_incidents(outages: Sequence[Outage]) -> list[Incident]:
-    """`outages` are oldest first."""
-    incidents = Incident.objects.affecting_any({outage.environment_id for outage in outages})
-    return list(
-        incidents.exclude(resolved_at__lt=outages[0].since)
+@compiled_query
+def _fetch_dismissed_incidents(environment_ids: list[UUID], since: datetime) -> QuerySet[Incident]:
+    return (
+        Incident.objects.affecting_ids(environment_ids)
+        .filter(Q(resolved_at=None) | Q(resolved_at__gte=since))
         .exclude(merged_into__in=Incident.objects.filter(match_published()))
         .annotate(is_not_public=match_not_public())
         .filter(Q(is_not_public=True) | IS_FALSE_POSITIVE)
