@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -24,7 +25,7 @@ from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment
 from apps.providers import events as provider_events
 from apps.providers.models import Connection
-from apps.timeline.consumers import event_handler
+from apps.timeline.consumers import event_batch_handler, event_handler
 from apps.timeline.models import Event
 
 LEASE_DURATION = timedelta(minutes=5)
@@ -95,7 +96,7 @@ def read_after_deployment(event: Event) -> None:
     _request_reads(Environment.objects.filter(deployments=UUID(event.subject_id)))
 
 
-@event_handler(
+@event_batch_handler(
     "read schemas during an incident",
     incident_events.DECLARED,
     incident_events.REOPENED,
@@ -104,10 +105,11 @@ def read_after_deployment(event: Event) -> None:
     incident_events.RESOLVED,
     eager=True,
 )
-def read_for_incident(event: Event) -> None:
-    assert event.incident is not None
-    additional = AffectedEnvironment.objects.filter(incident=event.incident).values("environment")
-    _request_reads(Environment.objects.filter(Q(pk=event.incident.environment_id) | Q(pk__in=additional)))
+def read_for_incidents(events: Sequence[Event]) -> None:
+    incidents = {event.incident for event in events if event.incident}
+    primary_ids = [incident.environment_id for incident in incidents]
+    additional = AffectedEnvironment.objects.filter(incident__in=incidents).values("environment")
+    _request_reads(Environment.objects.filter(Q(pk__in=primary_ids) | Q(pk__in=additional)))
 
 
 @event_handler("read schemas that a runner offers", provider_events.RUNNER_INVENTORY_CHANGED)

@@ -86,7 +86,7 @@ def event_handler(name: str, *kinds: EventKind, eager: bool = False) -> Callable
     return register
 
 
-def event_batch_handler(name: str, *kinds: EventKind) -> Callable[[BatchFunction], BatchFunction]:
+def event_batch_handler(name: str, *kinds: EventKind, eager: bool = False) -> Callable[[BatchFunction], BatchFunction]:
     """Like `event_handler`, for frequent events: the function gets several of one organisation's events, in order.
 
     The events keep their stored times, because webhooks publish them.
@@ -94,7 +94,9 @@ def event_batch_handler(name: str, *kinds: EventKind) -> Callable[[BatchFunction
 
     def register(function: BatchFunction) -> BatchFunction:
         kind_names = frozenset(kind.name for kind in kinds)
-        HANDLERS.register(name, EventHandler(name, kind_names, function, batch_size=MAX_EVENTS_PER_TURN))
+        HANDLERS.register(
+            name, EventHandler(name, kind_names, function, batch_size=MAX_EVENTS_PER_TURN, is_eager=eager)
+        )
         return function
 
     return register

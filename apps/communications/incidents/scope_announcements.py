@@ -34,12 +34,12 @@ def announce_scope_change(event: Event) -> None:
     """The events of one transaction are one change, which each chat receives as one message."""
     assert event.incident_id is not None
     related = Event.objects.filter(incident=event.incident_id, transaction=event.transaction)
-    change = list_corrected(related.filter(kind__in=SCOPE_CHANGE_KINDS).order_by("pk"))
-    if event != change[0]:
+    change = related.filter(kind__in=SCOPE_CHANGE_KINDS).order_by("pk")
+    if change.filter(pk__lt=event.pk).exists():
         return
     incident = lock_incident(event.incident_id, event.organisation_id)
     if not incident.resolved_at:
-        _announce_change(incident, change)
+        _announce_change(incident, list_corrected(change))
 
 
 def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
