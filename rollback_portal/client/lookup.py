@@ -93,7 +93,8 @@ def _get_by_reference(portal: PortalClient, path: str, reference: str) -> Any:
     # The length limit rules out a UUID whose last group happens to be all digits.
     is_short_reference = ends_with_number and len(reference) < 20
     if is_short_reference:
-        for candidate in portal.paginate(path):
+        number = None if path == "/incidents" else int(suffix)  # only the lists of rollbacks have this filter
+        for candidate in portal.paginate(path, number=number):
             if candidate["reference"].casefold() == reference.casefold():
                 return candidate
         raise UsageError(

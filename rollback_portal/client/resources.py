@@ -43,6 +43,7 @@ class Incident(TypedDict):
 
 class Event(TypedDict):
     seq: int
+    kind: str
     occurred_at: str
     text: str
 

@@ -43,7 +43,7 @@ def watch(portal: PortalClient, args: Namespace) -> bool:
         if isinstance(update, UnavailableError):
             screen.show([], [f"Reconnecting: {update}", *target.format_status_lines()])
             continue
-        target.refresh(has_new_event=update is not None)
+        target.refresh(update)
         new_events = [update] if update else []
         screen.show(new_events, target.format_status_lines(), target.list_instructions())
         if target.is_finished:
@@ -59,26 +59,33 @@ class WatchTarget:
         self._rollback_path: str | None = None  # set if the user named a rollback
         self.rollback: Rollback | RollbackGroup | None = None
         self.incident: Incident
+        self._final_event_kinds = {"incident.resolved"}
         # RB-7 names a rollback and CR-3 a coordinated rollback. Any other reference names an incident.
         if reference and reference.upper().startswith(("RB-", "CR-")):
             self.rollback = lookup.resolve_rollback(portal, reference)
             collection = "rollback-groups" if groups.is_group(self.rollback) else "rollbacks"
             self._rollback_path = f"/{collection}/{self.rollback['id']}"
+            noun = "rollback_group" if groups.is_group(self.rollback) else "rollback"
+            self._final_event_kinds = {f"{noun}.{state}" for state in FINAL_STATES}
             self.incident = portal.get(f"/incidents/{self.rollback['incident']}")
         else:
             self.incident = lookup.resolve_incident(portal, reference)
         self._active_runs: list[Rollback] = []
-        self._refreshed_at = 0.0
+        self._refreshed_at = float("-inf")
         self._is_stale = True
-        self.refresh(has_new_event=True)
+        self.refresh()
 
-    def refresh(self, has_new_event: bool) -> None:
-        """Reload the status if it is stale. Throttled: a skipped reload happens at the next event or heartbeat."""
-        if has_new_event:
+    def refresh(self, event: Event | None = None) -> None:
+        """Reload the status if it is stale. Throttled: a skipped reload happens at the next event or heartbeat.
+
+        An event that may end the watch is not throttled, because the next heartbeat can be seconds away.
+        """
+        if event:
             self._is_stale = True
         if not self._is_stale:
             return
-        if time.monotonic() - self._refreshed_at < MIN_REFRESH_SECONDS:
+        is_throttled = time.monotonic() - self._refreshed_at < MIN_REFRESH_SECONDS
+        if is_throttled and not (event and event["kind"] in self._final_event_kinds):
             return
         try:
             self.incident = self._portal.get(f"/incidents/{self.incident['id']}")

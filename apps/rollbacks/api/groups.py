@@ -59,6 +59,7 @@ class RollbackGroupListing(rest_api.Listing):
 
     state: Annotated[str, rest_api.OneOf(RollbackState, filter=True)] | None = None
     incident: str | None = None
+    number: int | None = Field(None, description="The number in the reference, such as 7 for CR-7.")
 
 
 @router.post(
@@ -98,6 +99,8 @@ def list_rollback_groups(
     groups = RollbackGroup.objects.filter(pk__in=members.values("group")).select_related("joint_approval")
     if listing.state:
         groups = groups.filter(state=listing.state)
+    if listing.number is not None:
+        groups = groups.filter(number=listing.number)
     if listing.incident:
         incident = rest_api.resolve_reference(Incident, request, "incident", pk=listing.incident)
         groups = groups.filter(build_incident_filter(incident.pk))

@@ -132,6 +132,7 @@ class RollbackListing(rest_api.Listing):
     state: Annotated[str, rest_api.OneOf(RollbackState, filter=True)] | None = None
     service: str | None = None
     incident: str | None = None
+    number: int | None = Field(None, description="The number in the reference, such as 7 for RB-7.")
 
 
 class BackupQuery(SelectedEnvironment):
@@ -232,6 +233,8 @@ def list_rollbacks(request: Request, listing: Query[RollbackListing]) -> rest_ap
     )
     if listing.state:
         rollbacks = rollbacks.filter(state=listing.state)
+    if listing.number is not None:
+        rollbacks = rollbacks.filter(number=listing.number)
     if listing.service:
         rollbacks = rollbacks.filter(service__slug__or_former=listing.service)
     if listing.incident:

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+from unittest.mock import patch
 
 import pytest
 
@@ -9,7 +10,8 @@ from apps.people.roles.changes import create_role, set_grant
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.client import command_line
+from apps.web import rest_api
+from rollback_portal.client import command_line, watching
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import run_cli
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
@@ -99,6 +101,33 @@ def test_cli_proposes_approves_and_watches_one_rollback(fleet, run_cli):
     fleet.run(RollbackGroup.objects.get())
     code, stdout, _ = run_cli(fleet.rae, "watch", "cr-1")
     assert (code, "in 3 environments: succeeded" in stdout) == (0, True)
+
+
+def test_cli_fetches_only_the_rollback_that_it_names(fleet, run_cli):
+    fleet.vote(fleet.propose(), fleet.ava, "reject", note="No")
+    fleet.vote(fleet.propose(), fleet.ava, "reject", note="No")
+    for reference in ("RB-1", "CR-1"):
+        with patch.object(rest_api, "paginate", wraps=rest_api.paginate) as paginate:
+            assert f"{reference}  Roll back" in run_cli(fleet.rae, "watch", reference)[1]
+        _request, listed = paginate.call_args_list[0].args
+        assert [row.reference for row in listed] == [reference]
+    for reference in ("RB-7", "RB-0", "CR-9999999999999999", "XY-1"):
+        code, _, stderr = run_cli(fleet.ava, "approve", reference)
+        assert (code, f"{reference} not found" in stderr) == (command_line.EXIT_USAGE, True)
+
+
+@pytest.mark.parametrize("reference", ["RB-1", "CR-1"])
+def test_watch_ends_with_the_last_event_instead_of_the_next_heartbeat(fleet, run_cli, monkeypatch, reference):
+    group = fleet.propose()
+
+    def stream(portal, target, after):
+        fleet.vote(group, fleet.ava, "reject", note="No")
+        yield from portal.paginate(f"/incidents/{fleet.incident.pk}/timeline")
+        pytest.fail("It waited for a heartbeat.")
+
+    monkeypatch.setattr(watching, "_stream_with_reconnect", stream)
+    monkeypatch.setattr(watching, "MIN_REFRESH_SECONDS", 3600)
+    assert run_cli(fleet.rae, "watch", reference)[0] == command_line.EXIT_NEGATIVE
 
 
 def test_watch_prints_each_members_manual_instructions(fleet, run_cli, monkeypatch):
