@@ -59,6 +59,10 @@ TAKEOVER_HINT = "No one can approve it as it is. Take over the plan in the porta
 @event_handler("announce approval requests", events.APPROVAL_REQUESTED, eager=True)
 def announce_request(event: Event) -> None:
     approval_request = _get_request(event)
+    if approval_request.joint_id:  # its requests are created together, and the first open one announces them all
+        open_requests = ApprovalRequest.objects.filter(joint=approval_request.joint_id, state=ApprovalState.OPEN)
+        if approval_request != open_requests.order_by("requested_at", "pk").first():
+            return
     if notify_approvers(approval_request) and _awaits_failure_report(approval_request):
         # The report joins these messages and releases them. If none follows, they are only late.
         unsent = approval_request.notifications.filter(person__isnull=False, attempts=0)
@@ -77,7 +81,10 @@ def announce_unsent_requests(event: Event) -> None:
     open_requests = ApprovalRequest.objects.filter(organisation=event.organisation_id, state=ApprovalState.OPEN)
     # The messages about the portal's proposal may all have gone to people who cannot approve it.
     unsent_requests = open_requests.filter(Q(notifications=None) | Q(is_automatic=True)).distinct()
+    first_requests: dict[UUID, ApprovalRequest] = {}  # one announcement covers a joint approval
     for approval_request in unsent_requests.order_by("requested_at"):
+        first_requests.setdefault(approval_request.joint_id or approval_request.pk, approval_request)
+    for approval_request in first_requests.values():
         notify_approvers(approval_request)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from datetime import timedelta
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from django.db.models import QuerySet
@@ -15,10 +16,12 @@ from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.approvals.requests import expiry, reminders
 from apps.chat import buttons, group_progress, live_messages, votes
 from apps.chat.models import LiveMessageKind
+from apps.communications.approvals import approval_messages
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.services.lifecycle import change_environment
 from apps.incidents.impact import copy_for_viewer
 from apps.metrics import aggregation
 from apps.metrics.definitions import LOSS_RATE, SUCCESS_RATE, TIME_TO_DECISION, TIME_TO_ROLLBACK
@@ -106,6 +109,19 @@ def test_each_approver_of_any_member_is_notified_once(fleet: Fleet, chat: Connec
     consume_events()
     assert count_by_recipient("joint:") == everyone_once
     assert all(group.title in notification.text for notification in get_notifications("joint:"))
+
+
+def test_approvers_are_looked_up_once_although_no_one_can_be_notified(fleet: Fleet, settings: Any) -> None:
+    settings.EMAIL_BACKEND = "django.core.mail.backends.dummy.EmailBackend"
+    consume_events()
+    fleet.propose()
+    with patch.object(approval_messages, "assign_approvers", wraps=approval_messages.assign_approvers) as lookup:
+        consume_events()
+        assert lookup.call_count == 1
+        change_environment(fleet.web, by=SYSTEM, verification_minutes=7)  # any change causes another attempt
+        consume_events()
+        assert lookup.call_count == 2
+    assert not Notification.objects.exclude(approval_request=None).exists()
 
 
 def test_lapsed_approval_sends_one_reminder(fleet: Fleet, chat: Connection, group: RollbackGroup) -> None:
