@@ -97,6 +97,14 @@ def _run_paging(stack: BenchmarkStack, args: Args) -> None:
     print(paging.format_table(paging.measure(stack, args.rounds or 3, args.pages, args.poll_seconds)))
 
 
+def _run_interfaces(stack: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
+    from tests.benchmarks.interfaces import table
+
+    for line in table.iter_lines(stack, args.only, args.rounds or 3):
+        print(line, flush=True)
+
+
 def _run_catalogue(stack: BenchmarkStack, args: Args) -> None:
     from tests.benchmarks import catalogue
 
@@ -116,6 +124,7 @@ BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
     "runner-cpu": _run_runner_cpu,
     "paging": _run_paging,
     "catalogue": _run_catalogue,
+    "interfaces": _run_interfaces,
     "profile": _run_profile,
 }
 
@@ -136,6 +145,7 @@ def main() -> None:
     parser.add_argument("what", choices=[*BENCHMARKS, "all"])
     parser.add_argument("--steps", type=int, help="steps per rollback")
     parser.add_argument("--rounds", type=int, help="repetitions, in the benchmarks that have rounds")
+    parser.add_argument("--only", nargs="+", default=[], metavar="FEATURE", help="`interfaces`: features to time")
     parser.add_argument("--pages", type=int, default=8, help="`paging`: pages per round and condition")
     parser.add_argument("--poll-seconds", type=float, default=2, help="`paging`: the interval of the worker's polls")
     parser.add_argument("--rollbacks", type=int, help="number of rollbacks")

@@ -84,7 +84,7 @@ def start_portal(stack: BenchmarkStack) -> int:
 def build_runner(directory: Path, configuration: str, port: int, token: str) -> RunnerProcess:
     """Download the single file from the portal, and return its process, which is not started yet."""
     portal_url, archive_path = f"http://127.0.0.1:{port}", directory / "runner.pyz"
-    wait_until(lambda: _download(portal_url + reverse("runner_zipapp"), archive_path), READY_TIMEOUT_SECONDS, 0.5)
+    wait_until(lambda: download(portal_url + reverse("runner_zipapp"), archive_path), READY_TIMEOUT_SECONDS, 0.5)
     return RunnerProcess(
         directory,
         configuration,
@@ -93,7 +93,7 @@ def build_runner(directory: Path, configuration: str, port: int, token: str) -> 
     )
 
 
-def _download(url: str, path: Path) -> bool:
+def download(url: str, path: Path) -> bool:
     try:
         path.write_bytes(httpx.get(url, trust_env=False).raise_for_status().content)
     except httpx.TransportError:  # the web process is still starting
