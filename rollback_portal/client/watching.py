@@ -34,6 +34,7 @@ def watch(portal: PortalClient, args: Namespace) -> bool:
     for event in portal.paginate(f"/incidents/{target.incident['id']}/timeline"):
         backlog.append(event)
         last_seq = event["seq"]
+    target.refresh()  # after the timeline, because the stream does not repeat an event that was read above
     screen.show(list(backlog), target.format_status_lines(), target.list_instructions())
     if target.is_finished:
         return target.has_succeeded
@@ -73,7 +74,6 @@ class WatchTarget:
         self._active_runs: list[Rollback] = []
         self._refreshed_at = float("-inf")
         self._is_stale = True
-        self.refresh()
 
     def refresh(self, event: Event | None = None) -> None:
         """Reload the status if it is stale. Throttled: a skipped reload happens at the next event or heartbeat.

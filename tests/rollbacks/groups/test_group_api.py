@@ -12,6 +12,7 @@ from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from apps.web import rest_api
 from rollback_portal.client import command_line, watching
+from rollback_portal.client.api_client import PortalClient
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import run_cli
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
@@ -128,6 +129,19 @@ def test_watch_ends_with_the_last_event_instead_of_the_next_heartbeat(fleet, run
     monkeypatch.setattr(watching, "_stream_with_reconnect", stream)
     monkeypatch.setattr(watching, "MIN_REFRESH_SECONDS", 3600)
     assert run_cli(fleet.rae, "watch", reference)[0] == command_line.EXIT_NEGATIVE
+
+
+def test_watch_ends_if_the_rollback_ends_while_the_timeline_is_read(fleet, run_cli, monkeypatch):
+    group, paginate = fleet.propose(), PortalClient.paginate
+
+    def reject_and_paginate(portal, path, **query):
+        if path.endswith("/timeline"):
+            fleet.vote(group, fleet.ava, "reject", note="No")
+        return paginate(portal, path, **query)
+
+    monkeypatch.setattr(PortalClient, "paginate", reject_and_paginate)
+    monkeypatch.setattr(watching, "_stream_with_reconnect", lambda *args: pytest.fail("It waited for another event."))
+    assert run_cli(fleet.rae, "watch", "CR-1")[0] == command_line.EXIT_NEGATIVE
 
 
 def test_watch_prints_each_members_manual_instructions(fleet, run_cli, monkeypatch):
