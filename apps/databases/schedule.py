@@ -96,7 +96,7 @@ def read_after_deployment(events: Sequence[Event]) -> None:
     _request_reads(Environment.objects.filter(deployments__in=[UUID(event.subject_id) for event in events]))
 
 
-@event_handler(
+@event_batch_handler(
     "read schemas during an incident",
     incident_events.DECLARED,
     incident_events.REOPENED,
@@ -105,10 +105,11 @@ def read_after_deployment(events: Sequence[Event]) -> None:
     incident_events.RESOLVED,
     eager=True,
 )
-def read_for_incident(event: Event) -> None:
-    assert event.incident is not None
-    additional = AffectedEnvironment.objects.filter(incident=event.incident).values("environment")
-    _request_reads(Environment.objects.filter(Q(pk=event.incident.environment_id) | Q(pk__in=additional)))
+def read_for_incidents(events: Sequence[Event]) -> None:
+    incidents = {event.incident for event in events if event.incident}
+    primary_ids = [incident.environment_id for incident in incidents]
+    additional = AffectedEnvironment.objects.filter(incident__in=incidents).values("environment")
+    _request_reads(Environment.objects.filter(Q(pk__in=primary_ids) | Q(pk__in=additional)))
 
 
 @event_handler("read schemas that a runner offers", provider_events.RUNNER_INVENTORY_CHANGED)

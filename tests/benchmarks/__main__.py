@@ -100,6 +100,14 @@ def _run_paging(stack: BenchmarkStack, args: Args) -> None:
     print(paging.format_table(paging.measure(stack, args.rounds or 3, args.pages, args.poll_seconds)))
 
 
+def _run_interfaces(stack: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
+    from tests.benchmarks.interfaces import table
+
+    for line in table.iter_lines(stack, args.only, args.rounds or 3):
+        print(line, flush=True)
+
+
 def _run_catalogue(stack: BenchmarkStack, args: Args) -> None:
     from tests.benchmarks import catalogue
 
@@ -127,6 +135,7 @@ BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
     "paging": _run_paging,
     "catalogue": _run_catalogue,
     "imports": _run_imports,
+    "interfaces": _run_interfaces,
     "profile": _run_profile,
 }
 
@@ -147,6 +156,9 @@ def main() -> None:
     parser.add_argument("what", choices=[*BENCHMARKS, "all"])
     parser.add_argument("--steps", type=int, help="steps per rollback")
     parser.add_argument("--rounds", type=int, help="repetitions, in the benchmarks that have rounds")
+    parser.add_argument(
+        "--only", nargs="+", default=[], metavar="NAME", help="`interfaces` and `imports`: what to time"
+    )
     parser.add_argument("--pages", type=int, default=8, help="`paging`: pages per round and condition")
     parser.add_argument("--poll-seconds", type=float, default=2, help="`paging`: the interval of the worker's polls")
     parser.add_argument("--rollbacks", type=int, help="number of rollbacks")
@@ -163,7 +175,6 @@ def main() -> None:
     parser.add_argument(
         "--action", default="second", help='`hundred`: "nothing" (no-op) or "second" (a one-second provider call)'
     )
-    parser.add_argument("--only", default="", help="`imports`: the start of the names of the cases to run")
     args = parser.parse_args()
     if args.what == "all":
         for name in [name for name in BENCHMARKS if name != "profile"]:

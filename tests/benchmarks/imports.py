@@ -167,11 +167,11 @@ def measure_import(stack: BenchmarkStack, case: Case, interface: str, row_count:
     return Cost(portal_seconds, read_tree_cpu_seconds(postgres_pid) - postgres_before, statements)
 
 
-def measure(stack: BenchmarkStack, rounds: int, name_prefix: str = "") -> list[Result]:
+def measure(stack: BenchmarkStack, rounds: int, name_prefixes: Sequence[str] = ()) -> list[Result]:
     """Measure each case at its full size, and through the API also at half of it."""
     results = []
     for case in CASES:
-        if not case.name.startswith(name_prefix):
+        if name_prefixes and not case.name.startswith(tuple(name_prefixes)):
             continue
         for interface in ("API", "page"):
             measure_import(stack, case, interface, WARM_UP_ROWS)

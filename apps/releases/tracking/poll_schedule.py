@@ -40,7 +40,8 @@ def _fetch_environments(environment_ids: list[UUID]) -> QuerySet[Environment]:
     links = Prefetch("connections", EnvironmentConnection.objects.select_related("connection"))
     environments = Environment.objects.filter(match_ids("pk", environment_ids))
     has_open_pin = Exists(Pin.objects.filter(environment=OuterRef("pk"), lifted_at=None))
-    return environments.select_related("service").annotate(has_open_pin=has_open_pin).prefetch_related(links)
+    environments = environments.annotate(has_open_pin=has_open_pin)  # type: ignore[no-redef]  # the model declares it
+    return environments.select_related("service").prefetch_related(links)
 
 
 @transaction.atomic

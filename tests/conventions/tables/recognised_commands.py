@@ -44,6 +44,4 @@ def format_example(declaration: Declaration) -> str:
     return format_command(command, values)
 
 
-TABLES = (
-    GeneratedTable("docs/configure/import-a-runbook.md", "recognised-commands", build_recognised_commands_table),
-)
+TABLES = (GeneratedTable("docs/configure/import-a-runbook.md", "recognised-commands", build_recognised_commands_table),)
