@@ -59,7 +59,7 @@ def test_sso_roles_are_split_like_roles(team: Organisation, ada: Person, separat
     entries = [
         row.entry for row in build_preview(PEOPLE_IMPORTER, ImportContext(team, ada), text.encode()).rows if row.entry
     ]
-    assert [[role.slug for role in entry.value.roles] for entry in entries] == [["stakeholder"], ["founder"]]
+    assert [entry.value.role_slugs for entry in entries] == [["stakeholder"], ["founder"]]
     assert [len(entry.warnings) for entry in entries] == [2, 1]
 
 
