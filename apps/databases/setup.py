@@ -16,7 +16,7 @@ from apps.deployments.models import Environment
 from apps.deployments.services import change_environment, require_active
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.providers.runners import build_consent_command
+from apps.providers.runners import build_consent_command, is_manual_installation
 from rollback_portal.sdk.capabilities.catalogue import SupportsCatalogue
 
 NEON_PROVIDER = "neon"  # its API could read a catalogue only with a role's password, which the portal never fetches
@@ -26,7 +26,7 @@ GRANT SELECT ON <history tables> TO rollback_portal;"""
 
 @dataclass(frozen=True)
 class SetupStep:
-    """An imperative sentence, with either a command for the runner's server or a page."""
+    """An imperative sentence, with a command for the runner's server or a page if the step has one."""
 
     instruction: str
     command: str = ""
@@ -45,6 +45,11 @@ def find_setup_step(environment: Environment) -> SetupStep | None:
             if connection.runner.is_outdated:
                 url = reverse("providers:runner", args=[connection.runner.pk])
                 return SetupStep(f"Upgrade the runner “{connection.runner}”.", url=url)
+            if is_manual_installation(target):
+                return SetupStep(
+                    f"On the server of “{connection.runner}”, add the key “databases” to the project’s table in "
+                    "runner.toml, and restart the runner. See “Run without systemd” in docs/configure/runners.md."
+                )
             command = build_consent_command("--read-schema", connection.runner, target)
             instruction = f"On the server of “{connection.runner}”, let the runner read the database’s structure."
             return SetupStep(instruction, command)

@@ -155,6 +155,16 @@ def test_invalid_offer_is_never_due(project):
     assert project.get_fix(target).command.endswith("install --read-schema")
 
 
+def test_manually_installed_runner_is_not_told_to_run_the_installer(project):
+    target = project.release("v1")
+    project.release("v2")
+    project.report(program="/home/ana/runner.pyz")
+    fix, page = project.get_fix(target), project.get_page()
+    assert (fix.command, "runner.toml" in fix.instruction) == ("", True)
+    assert fix.instruction in page
+    assert 'href=""' not in page
+
+
 def test_failed_read_shows_the_runners_remedy_and_is_no_outage(project):
     project.offer(MAIN)
     target = project.release("v1")

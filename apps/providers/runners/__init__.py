@@ -8,7 +8,7 @@ from apps.providers.runners.attempt_jobs import (
     withdraw_unstarted,
 )
 from apps.providers.runners.channel import DatabaseChannel, build_discovery_channel
-from apps.providers.runners.installation import build_consent_command, build_upgrade_command
+from apps.providers.runners.installation import build_consent_command, build_upgrade_command, is_manual_installation
 from apps.providers.runners.job_waiter import borrow_connection
 from apps.providers.runners.jobs import RUNNING_STATES
 from apps.providers.runners.messages import LocalRollbackReport, ReportedRelease

@@ -11,7 +11,7 @@ from django.urls import reverse
 
 from apps.core.base_path import with_base_path
 from apps.providers.models import Runner
-from rollback_portal.runner.protocol import INSTALL_COMMAND
+from rollback_portal.runner.protocol import INSTALL_COMMAND, STANDARD_INSTALLATION
 from rollback_portal.sdk.runners import JobKind
 
 EXAMPLE_TABLES: dict[str, str] = {
@@ -65,6 +65,11 @@ def build_foreground_command(token: str) -> str:
 def build_upgrade_command() -> str:
     """Return one shell line that upgrades a runner, or "" if root would run code downloaded over plain HTTP."""
     return f"{_build_download_command()} && sudo python3 ~/runner.pyz install" if is_portal_url_accepted() else ""
+
+
+def is_manual_installation(target: Mapping[str, object]) -> bool:
+    """Return whether the target's runner reports that it runs from another file than the installer's."""
+    return target.get("program", STANDARD_INSTALLATION.program) != STANDARD_INSTALLATION.program
 
 
 def build_consent_command(option: str, runner: Runner, target: Mapping[str, object]) -> str:

@@ -20,7 +20,12 @@ from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers import runner_environments
 from apps.providers.models import Connection, Runner
 from apps.providers.registry import get_provider
-from apps.providers.runners import DatabaseChannel, build_consent_command, describe_unsupported_version
+from apps.providers.runners import (
+    DatabaseChannel,
+    build_consent_command,
+    describe_unsupported_version,
+    is_manual_installation,
+)
 from apps.rollbacks import events, permissions
 from apps.timeline.audit_log import record_event
 from rollback_portal.runner.compose.containers import parse_time
@@ -159,11 +164,17 @@ def _require_consent(connection: Connection, runner: Runner) -> None:
         )
     if target.get(READ_LOGS_KEY) is True:
         return
+    if is_manual_installation(target):
+        advice = f"add “{READ_LOGS_KEY} = true” to the project’s table in runner.toml, and restart the runner."
+        command = ""
+    else:
+        advice = "run this command on the server. It waits for running jobs, and restarts the runner."
+        command = build_consent_command("--read-logs", runner, target)
     raise LogsUnavailableError(
         "no_consent",
-        f"The server of “{runner}” does not allow reading logs. To allow it, run this command on the server. It waits "
-        "for running jobs, and restarts the runner. Logs can hold secrets and personal data that masking misses.",
-        build_consent_command("--read-logs", runner, target),
+        f"The server of “{runner}” does not allow reading logs. To allow it, {advice} "
+        "Logs can hold secrets and personal data that masking misses.",
+        command,
     )
 
 

@@ -15,6 +15,16 @@ from rollback_portal.runner.installer.install import Installer
 from rollback_portal.runner.installer.planning import InstallRequest, build_plan
 from rollback_portal.runner.installer.uninstall import uninstall
 
+MANUAL_INSTALL_ADVICE = """Describe the project in runner.toml, and start “runner.pyz run” yourself.
+The first start needs PORTAL_URL and RUNNER_ENROLMENT_TOKEN. Restart it after each change to the file.
+In place of an option, add its key to the project's table, with your own service and database:
+  --read-schema     databases = [{ engine = "postgres", service = "db", name = "shop" }]
+  --read-logs       read_logs = true
+  --restore-points  restore_points = { service = "db", name = "shop" }
+  --allow-restart   allow_restart = true
+See “Run without systemd” in docs/configure/runners.md."""
+MANUAL_UNINSTALL_ADVICE = "Stop “runner.pyz run” yourself, and select “Revoke runner” in the portal."
+
 
 def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
     """Add both subcommands."""
@@ -110,7 +120,7 @@ def check_installed_service(writable_paths: list[str]) -> ExitCode:
 
 def _install(options: argparse.Namespace) -> ExitCode:
     host = Host()
-    host.require_root_and_systemd()
+    host.require_root_and_systemd(MANUAL_INSTALL_ADVICE)
     request = InstallRequest(
         archive=_read_archive(),
         portal_url=options.url,
@@ -150,7 +160,7 @@ def _install(options: argparse.Namespace) -> ExitCode:
 
 def _uninstall(options: argparse.Namespace) -> ExitCode:
     host = Host()
-    host.require_root_and_systemd()
+    host.require_root_and_systemd(MANUAL_UNINSTALL_ADVICE)
     with host.lock():
         uninstall(host, is_dry_run=options.dry_run, discard_unreported=options.discard_unreported)
     return ExitCode.OK

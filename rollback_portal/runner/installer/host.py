@@ -55,12 +55,10 @@ class Host:
     def is_enrolled(self) -> bool:
         return os.path.lexists(self.state_directory / IDENTITY_FILE)
 
-    def require_root_and_systemd(self) -> None:
+    def require_root_and_systemd(self, advice_without_systemd: str) -> None:
         """Raise InstallError unless this process can manage system services."""
         if not self.runtime_units.is_dir():
-            raise InstallError(
-                "This machine is not running systemd. Use “enrol”, then start “run” with your own service manager."
-            )
+            raise InstallError(f"This machine is not running systemd. Nothing was changed. {advice_without_systemd}")
         if not self.is_root:
             raise InstallError("This command needs root. Run it again with sudo.")
 

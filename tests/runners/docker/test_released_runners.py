@@ -60,7 +60,7 @@ def test_released_runner_and_its_history_still_roll_back(latest_release, project
         roll_back("2.0")
         commander = PersonFactory(organisation=team.organisation, roles=["incident-commander"])
         response = sign_in(commander, force=True).get(reverse("rollbacks:container_logs", args=[poll().pk]))
-        assert "install --read-logs" in response.context["refusal"].command
+        assert response.context["refusal"].code == "no_consent"
 
         runner.program = MODULE_COMMAND
         runner.restart()

@@ -216,7 +216,7 @@ def test_url_is_detected_only_from_a_single_application_port(host, portal, proje
     ("attribute", "value", "message"),
     [
         ("is_root", False, "sudo"),
-        ("runtime_units", Path("/nonexistent"), "not running systemd"),
+        ("runtime_units", Path("/nonexistent"), "(?s)not running systemd.*runner.toml.*read_logs = true"),
         ("programs", set(), "Docker is not installed"),
         ("compose_version", "v2.9.0", "2.24.4 or newer"),
     ],

@@ -26,7 +26,14 @@ from apps.rollbacks import events
 from apps.rollbacks.progress import container_logs
 from apps.timeline.models import Event
 from rollback_portal.distribution import VERSION
-from rollback_portal.runner.protocol import ContainerLog, JobResult, JobStatus, LogLine, ProjectLogs
+from rollback_portal.runner.protocol import (
+    STANDARD_INSTALLATION,
+    ContainerLog,
+    JobResult,
+    JobStatus,
+    LogLine,
+    ProjectLogs,
+)
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
 from tests.approvals.baseline import approve_configuration
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
@@ -207,6 +214,10 @@ def test_refusals_name_a_remedy_and_record_no_read(host, monkeypatch):
     assert get_refusal() == ("rate_limited", "")
     host.report(read_logs=False)
     assert get_refusal() == ("no_consent", "sudo python3 /usr/local/bin/runner.pyz install --read-logs")
+    host.report(program=STANDARD_INSTALLATION.program)
+    assert get_refusal() == ("no_consent", "sudo python3 /usr/local/bin/runner.pyz install --read-logs")
+    host.report(program="/home/ana/runner.pyz")
+    assert get_refusal() == ("no_consent", "")
     Runner.objects.update(version="0.10.0")
     assert get_refusal() == ("runner_outdated", "")
     Runner.objects.update(inventory={}, version=VERSION)
