@@ -22,7 +22,7 @@ SUBJECTS = {
 SENTENCES = {  # in display order
     Effect.RESTORES_BAD_RELEASE: "After the rollback, {subject} restores the bad release.",
     Effect.FAILS: "After the rollback, {subject} fails.",
-    Effect.REPLACES: "{subject} replaces the rollback.",
+    Effect.REPLACES: "{subject} works as usual, so it can bring back the rolled-back code.",
     Effect.HELD: "{subject} does not change the live release.",
     Effect.KEEPS: "{subject} does not change the live code.",
     Effect.UNKNOWN: "The effect of {subject} is unknown.",

@@ -40,7 +40,7 @@ MAX_REASON_LENGTH = 250  # Vercel's limit for the rollback description
 SWITCHES = {action.name: action for action in (ROLLBACK, PROMOTE, PROMOTE_BUILD)}
 NEXT_ACTIONS = (
     Consequence(NextAction.GIT_DEPLOY, Effect.HELD, "Roll forward to promote the build."),
-    Consequence(NextAction.CLI_DEPLOY, Effect.HELD, "A pipeline that runs “vercel promote” replaces the rollback."),
+    Consequence(NextAction.CLI_DEPLOY, Effect.HELD, "A pipeline that runs “vercel promote” does change it."),
     Consequence(NextAction.SECRET_CHANGE, Effect.KEEPS, "Only new deployments get the value."),
     Consequence(NextAction.SCALE_UP, Effect.NOT_APPLICABLE),
 )
