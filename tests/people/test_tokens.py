@@ -109,7 +109,10 @@ def test_admin_can_revoke_another_persons_token(ada: Person, rae: Person) -> Non
     assert make_api_client(ada).delete(f"{TOKENS}/{first_token.pk}").status_code == 204
     # UI: revoke the second token from Rae's page.
     browser = sign_in(ada)
-    assert "Revoke other" in browser.get(f"/people/{rae.pk}/").content.decode()
+    page = browser.get(f"/people/{rae.pk}/").text
+    assert "Revoke other" in page
+    confirmation = page.partition(f'<dialog class="dialog" id="{second_token.pk}"')[2].partition("</dialog>")[0]
+    assert f'action="/people/tokens/{second_token.pk}/revocation/"' in confirmation
     assert browser.post(f"/people/tokens/{second_token.pk}/revocation/")["Location"] == f"/people/{rae.pk}/"
     assert [Client(headers=token.header).get(TOKENS).status_code for token in (first_token, second_token)] == [401, 401]
     audit_text = Event.objects.filter(kind="token.revoked").order_by("seq").values_list("text", flat=True)
