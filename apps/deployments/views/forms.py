@@ -105,8 +105,8 @@ class EditServiceForm(EditForm, ServiceForm):
 
     slug = forms.CharField(
         max_length=60,
-        help_text="Former slugs keep working in links, pipelines and playbooks. New plans use the new slug for "
-        "{service.slug}.",
+        help_text="Former slugs keep working in links, pipelines and playbooks. In new plans, the playbook "
+        "placeholder “{service.slug}” becomes the new slug.",
     )
     parts = NamesField(
         label="Components",
@@ -262,8 +262,8 @@ class EditEnvironmentForm(EditForm, EnvironmentForm):
 
     name = forms.CharField(
         max_length=60,
-        help_text="Former names keep working in links and pipelines. New plans use the new name for "
-        "{environment.name}.",
+        help_text="Former names keep working in links and pipelines. In new plans, the playbook placeholder "
+        "“{environment.name}” becomes the new name.",
     )
     kind = forms.ChoiceField(
         choices=KIND_CHOICES,
