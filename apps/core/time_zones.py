@@ -23,5 +23,7 @@ def format_zone_name(local_time: datetime) -> str:
 
 
 def list_selectable_zones() -> list[str]:
-    """Return the regional zones that a form offers."""
-    return sorted(zone for zone in get_zone_names() if "/" in zone and not zone.startswith(("Etc/", "posix")))
+    """Return the regional zones that a form offers. Lower-case paths, such as `build/etc/localtime`, are not zones."""
+    return sorted(
+        zone for zone in get_zone_names() if "/" in zone and zone[0].isupper() and not zone.startswith("Etc/")
+    )

@@ -8,6 +8,7 @@ from django.utils import timezone
 from playwright.sync_api import expect
 
 from apps.accounts.models import Organisation, User
+from apps.core import time_zones
 from apps.status_pages.models import StatusPage
 from apps.web.request_zone import COOKIE_NAME
 from tests.playbooks.support.in_browser import base_url, browser, open_signed_in_page
@@ -99,3 +100,9 @@ def test_public_page_is_converted_to_each_visitors_zone(browser, base_url, team)
     expect(page.locator("[data-zone-label]")).to_have_text("UTC+09")
     assert page.evaluate("portal.wording(new Date('2025-03-30T20:00Z'), 'day')") == "31 Mar 2025"
     assert context.cookies() == []
+
+
+def test_forms_offer_only_regional_zones(monkeypatch):
+    names = {"Europe/Lisbon", "Etc/GMT+1", "posix/Europe/Lisbon", "localtime", "build/etc/localtime"}
+    monkeypatch.setattr(time_zones, "get_zone_names", lambda: names)
+    assert time_zones.list_selectable_zones() == ["Europe/Lisbon"]
