@@ -169,7 +169,7 @@ def _return_to_form(request: HttpRequest, error: ApplicationError) -> HttpRespon
         return None
     # These error pages show what has changed or where to continue, which a message cannot.
     has_own_page = error.code in OUTDATED_PAGE_CODES or "difference" in error.extra or "merged_into_url" in error.extra
-    if error.status not in (404, 409, 422) or has_own_page:
+    if error.status not in (404, 409, 422, 429) or has_own_page:
         return None
     is_gone = error.status == 404  # as when a Delete button is pressed on an outdated page
     messages.error(request, "That item is no longer available. Nothing was changed." if is_gone else error.message)

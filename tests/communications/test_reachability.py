@@ -255,8 +255,10 @@ def test_page_names_who_to_call_when_no_channel_exists(
     assert f"<b>Approvers cannot be notified.</b> {NO_CHANNEL_MESSAGE} Call {mia.name}." in _get_text(
         browser_for(ian).get(url)
     )
-    response = browser_for(ian).post(f"{url}reminders/", follow=True)
-    assert f"No reminder was sent. {NO_CHANNEL_MESSAGE} Call {mia.name}." in _get_text(response)
+    for _ in range(2):  # an attempt that sent nothing does not count towards the rate limit
+        response = browser_for(ian).post(f"{url}reminders/", follow=True)
+        assert f"No reminder was sent. {NO_CHANNEL_MESSAGE} Call {mia.name}." in _get_text(response)
+        assert "Reminded <" not in response.text
 
 
 def test_sample_notification_uses_every_channel(mia: Any, browser_for: Any, smtp_server: Any) -> None:

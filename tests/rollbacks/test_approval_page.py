@@ -6,6 +6,7 @@ import json
 from typing import Any
 
 import pytest
+from django.conf import settings
 from django.urls import reverse
 from django.utils import timezone
 
@@ -79,7 +80,11 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     assert "Reminded <" in page
     assert "Sending a reminder to Founder: " in page
     # The limit applies to the whole request, not to each slot.
-    assert browser.post(reminders_url, {"slot_position": "2"}).status_code == 429
+    refusal = browser.post(reminders_url, {"slot_position": "2"})
+    assert (refusal.status_code, refusal.text.count("Try again in")) == (429, 1)
+    headers = {"Accept": "text/html", "Referer": settings.BASE_URL + path}
+    assert browser.post(reminders_url, headers=headers)["Location"] == settings.BASE_URL + path
+    assert "A reminder was sent less than a minute ago." in browser.get(path).text
     deliver_messages()
     assert Event.objects.filter(kind="question.asked_again").count() == 1
 

@@ -29,11 +29,14 @@ MIN_REMINDER_INTERVAL = timedelta(minutes=1)
 
 
 @transaction.atomic
-def remind_approvers(approval_request: ApprovalRequest, *, by: Person, slot_position: int | None = None) -> str:
+def remind_approvers(
+    approval_request: ApprovalRequest, *, by: Person, slot_position: int | None = None, has_channel: bool = True
+) -> str:
     """Remind the approvers whose votes are missing, and return the names of their roles.
 
-    `slot_position` limits the reminder to one required vote. Raises ForbiddenError, ApplicationError (request closed),
-    RateLimitError (within a minute) or InvalidInputError.
+    `slot_position` limits the reminder to one required vote. Without a channel to send it on, nothing is recorded, so
+    the attempt neither shows as a reminder nor delays the next. Raises ForbiddenError, ApplicationError (request
+    closed), RateLimitError (within a minute) or InvalidInputError.
     """
     may(by, SEE_INTERNAL, approval_request).raise_if_denied()
     approval_request = lock_request(approval_request)
@@ -41,6 +44,8 @@ def remind_approvers(approval_request: ApprovalRequest, *, by: Person, slot_posi
     if not approval_request.is_open_at(now):
         raise ApplicationError("This request is closed. No reminder was sent.", state=approval_request.state)
     open_slots = _select_open_slots(approval_request, slot_position)
+    if not has_channel:
+        return format_slot_roles(approval_request, open_slots)
     last_reminded_at = _get_last_reminder_time(approval_request)
     if last_reminded_at and now - last_reminded_at < MIN_REMINDER_INTERVAL:
         time_left = last_reminded_at + MIN_REMINDER_INTERVAL - now

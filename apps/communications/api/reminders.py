@@ -37,13 +37,15 @@ class ApprovalReminderResponse(rest_api.ResponseSchema):
 def create_reminder(request: HttpRequest, id: str, body: NewApprovalReminder) -> Status[ApprovalReminderResponse]:
     """Limited to once a minute and recorded in the audit log.
 
-    `channels` lists the notification channels used. If it is empty, no reminder was sent and you should call the
-    approvers.
+    `channels` lists the notification channels used. If it is empty, no reminder was sent or recorded, and you should
+    call the approvers.
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
     reject_stale_reminder(approval_request)
-    missing_roles = remind_approvers(approval_request, by=person, slot_position=body.approver_slot)
     channels = describe_reminder_channels(approval_request, body.approver_slot)
+    missing_roles = remind_approvers(
+        approval_request, by=person, slot_position=body.approver_slot, has_channel=bool(channels)
+    )
     return Status(201, ApprovalReminderResponse(missing=missing_roles, channels=channels, approval=approval_request.pk))

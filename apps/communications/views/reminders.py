@@ -23,8 +23,11 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     approval_request = get_approval_request(request, pk)
     vote_position = ReminderForm(request.POST).get_position()
     reject_stale_reminder(approval_request)
-    role_names = remind_approvers(approval_request, by=request.person, slot_position=vote_position)
-    if channels := describe_reminder_channels(approval_request, vote_position):
+    channels = describe_reminder_channels(approval_request, vote_position)
+    role_names = remind_approvers(
+        approval_request, by=request.person, slot_position=vote_position, has_channel=bool(channels)
+    )
+    if channels:
         messages.info(request, f"Sending a reminder to {role_names}: {'; '.join(channels)}.")
     else:
         warning = find_unreachable_approvers(approval_request, viewer=request.person)
