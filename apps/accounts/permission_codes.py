@@ -18,8 +18,8 @@ REGISTER_DEPLOYMENTS = "register_deployments"
 ADMINISTER = "administer"
 
 PERMISSION_LABELS: dict[str, str] = {
-    SEE: "view services, incidents and rollbacks",
-    SEE_INTERNAL: "read internal notes",
+    SEE: "view incidents and their status updates",
+    SEE_INTERNAL: "view services and rollbacks, and read internal notes",
     DECLARE: "declare and resolve incidents",
     PROPOSE: "propose a rollback",
     APPROVE: "approve or reject",
@@ -34,6 +34,11 @@ PERMISSION_LABELS: dict[str, str] = {
     PUBLISH_PLAYBOOKS: "publish playbooks",
     REGISTER_DEPLOYMENTS: "register deployments",
     ADMINISTER: "manage users, services and connections",
+}
+# The names of Django's `Permission` rows, which are stored and never displayed.
+STORED_PERMISSION_NAMES = PERMISSION_LABELS | {
+    SEE: "view services, incidents and rollbacks",
+    SEE_INTERNAL: "read internal notes",
 }
 
 ALL_PERMISSIONS: frozenset[str] = frozenset(PERMISSION_LABELS)

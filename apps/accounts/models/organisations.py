@@ -4,7 +4,7 @@ from zoneinfo import ZoneInfo
 
 from django.db import models
 
-from apps.accounts.permission_codes import PERMISSION_LABELS
+from apps.accounts.permission_codes import STORED_PERMISSION_NAMES
 from apps.core.ids import new_id
 from apps.core.time_zones import get_zone_names
 from apps.timeline.isolation.foreign_keys import OrganisationRow
@@ -34,7 +34,7 @@ class Organisation(models.Model):
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
-        permissions = list(PERMISSION_LABELS.items())
+        permissions = list(STORED_PERMISSION_NAMES.items())
 
     def __str__(self) -> str:
         return self.name

@@ -8,7 +8,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
 
-from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
+from apps.accounts.permission_codes import SCOPED_PERMISSIONS, STORED_PERMISSION_NAMES
 from apps.approvals.rules import is_production
 from apps.deployments.models.fix_blocks import FixBlock
 from apps.deployments.models.former_names import OrFormer
@@ -110,7 +110,7 @@ class Environment(OrganisationRow):
                 condition=~Q(requires_verification_in=F("id")), name="environment_is_not_its_own_prerequisite"
             ),
         ]
-        permissions = [(right, PERMISSION_LABELS[right]) for right in sorted(SCOPED_PERMISSIONS)]
+        permissions = [(right, STORED_PERMISSION_NAMES[right]) for right in sorted(SCOPED_PERMISSIONS)]
 
     def __str__(self) -> str:
         return f"{self.service.name} {self.name}"

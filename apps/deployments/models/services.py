@@ -6,7 +6,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
 
-from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
+from apps.accounts.permission_codes import SCOPED_PERMISSIONS, STORED_PERMISSION_NAMES
 from apps.deployments.models.former_names import OrFormer
 from apps.deployments.models.querysets import ArchivableQuerySet
 from apps.timeline.isolation.foreign_keys import (
@@ -31,7 +31,7 @@ class Service(OrganisationRow):
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["organisation", "slug"], name="one_service_per_slug")]
-        permissions = [(right, PERMISSION_LABELS[right]) for right in sorted(SCOPED_PERMISSIONS)]
+        permissions = [(right, STORED_PERMISSION_NAMES[right]) for right in sorted(SCOPED_PERMISSIONS)]
 
     def __str__(self) -> str:
         return self.name

@@ -19,6 +19,10 @@ from apps.web.rest_api import tokens
 from apps.web.rest_api.cli_version import require_supported_cli
 
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS"}
+READ_ONLY_MESSAGE = (
+    "This token is read-only. Approving or rejecting requires the approve scope, administration the admin scope, and "
+    "most other changes the write scope."
+)
 SERVICE_PERMISSIONS_BY_SCOPE = {
     READ: {permission_codes.SEE_INTERNAL},
     WRITE: {
@@ -70,7 +74,8 @@ class BearerAuth(HttpBearer):
         is_write = request.method not in SAFE_METHODS and not self.is_read_only
         has_write_scope = any(scope in api_token.scopes for scope in (WRITE, APPROVE, ADMIN))
         if is_write and not has_write_scope:
-            raise _build_missing_scope_error(api_token, WRITE)
+            # The operation checks its own scope later, so which of the three it needs is not known here.
+            raise ForbiddenError(READ_ONLY_MESSAGE, code="scope_missing", needed=WRITE)
         return api_token
 
 
