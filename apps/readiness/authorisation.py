@@ -25,6 +25,7 @@ from apps.approvals.rules import (
     get_people_with_login,
 )
 from apps.approvals.voters import find_blocked_requesters, get_eligible_assignments
+from apps.approvals.voters.requesters import explain_blocking_duplicates
 from apps.readiness.context import CheckContext
 from apps.readiness.results import NoteCode
 from apps.rollbacks import emergency
@@ -50,6 +51,7 @@ class Requirement:
     slot_roles: Sequence[Sequence[str]]
     eligible_ids: Sequence[Sequence[UUID]]
     position: int | None
+    requester_ids: Collection[UUID]  # who could ask for them
 
     def find_blocked(self, requester_ids: Collection[UUID], voter_ids: Collection[UUID] | None = None) -> set[UUID]:
         """Return the requesters whose proposal would leave too few people to give these approvals.
@@ -63,9 +65,14 @@ class Requirement:
         return find_blocked_requesters(self.approval_request, eligible_ids, requester_ids)
 
     @cached_property
+    def duplicates_note(self) -> str:
+        """The cause and remedy if a requester lacks approvers only because two accounts may be one person."""
+        return explain_blocking_duplicates(self.approval_request, self.eligible_ids, self.requester_ids)
+
+    @cached_property
     def gap(self) -> str:
         """Why too few people could give these approvals."""
-        reason = get_unsatisfiable_reason(self.approval_request, self.slot_roles, remedy=None)
+        reason = get_unsatisfiable_reason(self.approval_request, self.slot_roles, remedy=None) or self.duplicates_note
         reason = reason or "Everyone who can propose it is needed to approve it, and cannot approve their own request."
         return f"Step {self.position}: {reason}" if self.position else reason
 
@@ -188,7 +195,7 @@ class Authorisation:
             request = build_unsaved_request(self.environment, self.context.requester, terms["right"])
             request.incident, request.rule = self.context.incident, terms
             eligible_ids = list_eligible_ids(request, slot_roles) if slot_roles else []
-            self._requirements[key] = Requirement(request, slot_roles, eligible_ids, position)
+            self._requirements[key] = Requirement(request, slot_roles, eligible_ids, position, self.proposer_ids)
         return self._requirements[key]
 
     def list_permitted_ids(self, permission: str, target: object = None) -> set[UUID]:

@@ -15,6 +15,7 @@ from rollback_portal.distribution import format_command
 if TYPE_CHECKING:
     from typing_extensions import TypeIs
 
+MAX_LISTED_ROLES = 3
 OUTDATED_LABEL = "outdated, update the plan in the portal or propose it again"
 STATE_LABELS = {"queued": "waiting to start", "needs_operator": "action needed", "awaiting_approval": "not approved"}
 
@@ -59,14 +60,19 @@ def format_title(group: RollbackGroup) -> str:
     return sanitise(f"{group['reference']}  {group['title']}")
 
 
+def format_roles(alternatives: str) -> str:
+    """Describe the roles that may cast one vote, such as "sre|owner"."""
+    roles = alternatives.split("|")
+    return f"any of {len(roles)} roles" if len(roles) > MAX_LISTED_ROLES else " or ".join(roles)
+
+
 def format_status(group: RollbackGroup) -> str:
     """Return who must still approve, or the state and stage once approval is over."""
     if group.get("outdated"):
         return OUTDATED_LABEL
     approvals = group["approvals"]
     state = group["state"]
-    # An entry such as "sre|owner" is one vote that either role may cast.
-    missing = [role.replace("|", " or ") for role in approvals["missing"]]
+    missing = [format_roles(roles) for roles in approvals["missing"]]
     if approvals["needs_confirmation"]:  # a plan that requires no votes still waits for someone to confirm it
         missing.append("confirmation of the plans that need no approval")
     if missing:

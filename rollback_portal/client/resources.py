@@ -216,6 +216,7 @@ class Outcome(TypedDict):
 
 
 class Rollback(Approvable):
+    pending_approvers: NotRequired[list[str]]
     outdated: bool
     reference: str
     kind: str

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import shlex
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypedDict
+from typing import Any, TypedDict, cast
 
 from rollback_portal.client import groups, lookup
 from rollback_portal.client.api_client import PortalClient, RejectedError, UsageError
@@ -171,7 +171,7 @@ def format_proposal(rollback: Rollback | RollbackGroup) -> str:
         return groups.format_proposal(rollback)
     reference = rollback["reference"]
     target_notes = [finding["text"] for finding in rollback.get("findings", ()) if _is_about_target(finding)]
-    status = format_status(rollback["approvals"], rollback["state"])
+    status = format_status(rollback["approvals"], rollback["state"], rollback.get("pending_approvers", ()))
     watch_command = format_command(f"portal watch {reference}")
     approve_command = format_command(f"portal approve {reference}")
     approver_hint = f" Approvers: {approve_command}." if rollback["state"] == "awaiting_approval" else ""
@@ -200,8 +200,8 @@ def format_title(rollback: Rollback) -> str:
     return sanitise(f"{rollback['reference']}  {verb} {location} to {rollback['target']['version']}{suffix}")
 
 
-def format_status(approvals: Approvals, state: str) -> str:
-    """Return the approval count and the missing roles, or the state once approval is over."""
+def format_status(approvals: Approvals, state: str, pending_approvers: Sequence[str] = ()) -> str:
+    """Return the approval count and the missing approvers or their roles, or the state once approval is over."""
     if state not in {"awaiting_approval", "open"}:
         return STATE_LABELS.get(state, state)
     approver_slots = approvals["required"]
@@ -211,12 +211,10 @@ def format_status(approvals: Approvals, state: str) -> str:
     approving_votes = [vote for vote in approvals["given"] if vote["decision"] == "approve"]
     approving_roles = [vote["role"] for vote in approving_votes]
     unfilled_slots = [slot for slot in approver_slots if _is_unfilled(slot, approving_roles)]
-    # A slot's role can list alternatives, such as "sre|owner".
-    missing_roles = " and ".join(slot["role"].replace("|", " or ") for slot in unfilled_slots)
+    missing = " and ".join(pending_approvers or [groups.format_roles(slot["role"]) for slot in unfilled_slots])
     deadline = approvals["due_at"] or approvals["expires_at"]
     return sanitise(
-        f"{len(approving_votes)} of {required_count} approvals, waiting for {missing_roles}, "
-        f"due {format_time(deadline)}"
+        f"{len(approving_votes)} of {required_count} approvals, waiting for {missing}, due {format_time(deadline)}"
     )
 
 
@@ -363,7 +361,9 @@ def format_vote_result(subject: VoteSubject) -> str:
     if groups.is_group(subject):
         status = groups.format_status(subject)
     elif "approvals" in subject:  # a single rollback
-        status = format_status(subject["approvals"], subject["state"])
+        status = format_status(
+            subject["approvals"], subject["state"], cast(Rollback, subject).get("pending_approvers", ())
+        )
     else:  # an approval request, which has the approval fields at its top level
         status = format_status(subject, subject["state"])
     return f"Decision recorded: {status}.\n{subject['html_url']}"

@@ -151,7 +151,9 @@ class WatchTarget:
 
 def run_lines(run: Rollback) -> list[str]:
     """Return a run's state and steps, followed by a summary if it is stuck, failed or was cancelled."""
-    status = groups.OUTDATED_LABEL if run.get("outdated") else format_status(run["approvals"], run["state"])
+    status = format_status(run["approvals"], run["state"], run.get("pending_approvers", ()))
+    if run.get("outdated"):
+        status = groups.OUTDATED_LABEL
     lines = [f"{format_title(run)}: {status}"]
     for step in run["steps"]:
         never_started = run["state"] in FINAL_STATES and step["state"] == "pending"

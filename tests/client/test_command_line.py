@@ -42,7 +42,7 @@ def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
     losses = [arg for loss in rollback.approval_request.losses for arg in ("--accept", loss)]
     accept_args = (*losses, "--confirm", rollback.approval_request.confirmation_text)
     code, stdout, _ = run_cli(scenario.ava, "approve", "--yes", *accept_args)
-    assert (code, "1 of 2 approvals, waiting for client-success-lead" in stdout) == (0, True)
+    assert (code, "1 of 2 approvals, waiting for Cleo (Client Success Lead), due" in stdout) == (0, True)
     code, stdout, _ = run_cli(scenario.cleo, "approve", "RB-1", *accept_args, "--json")
     assert (code, json.loads(stdout)["state"]) == (0, "queued")
 
@@ -64,6 +64,7 @@ def test_server_errors_are_shown_with_exit_codes(scenario: Any, run_cli: RunCli)
     assert (code, "own request" in stderr) == (command_line.EXIT_REJECTED, True)
     code, stdout, stderr = run_cli(scenario.ava, "approve", "RB-1", "--reject", "--json", scopes=("read",))
     assert (code, json.loads(stdout)["code"]) == (command_line.EXIT_REJECTED, "scope_missing")
+    assert "requires the approve scope" in json.loads(stdout)["detail"]
     assert "Create an API token at https://portal.example/profile/" in stderr
     code, _, stderr = run_cli(scenario.ava, "approve", "--plan", "0" * 64)
     assert (code, f"new hash: {rollback.plan_hash}" in stderr) == (command_line.EXIT_USAGE, True)

@@ -4,8 +4,10 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
+from django.utils.html import escape
 
 from apps.accounts import lifecycle as accounts
+from apps.accounts.models import Person, User
 from apps.accounts.permissions import FULL_VISIBILITY, clear_permission_cache
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
@@ -13,6 +15,7 @@ from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Environment
 from apps.incidents.lifecycle import identify
 from apps.incidents.models import Incident
+from apps.people.users.duplicate_accounts import mark_distinct
 from apps.readiness.checking import run_check
 from apps.readiness.checks import approvers, playbook
 from apps.readiness.context import build_context, build_offline_context
@@ -31,6 +34,7 @@ from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
 
+FOUNDER_APPROVES = ONLY_HOSTING.replace(", client-success-lead", "")
 LOSES_DATA = f"{ONLY_HOSTING}losses: [Orders placed since the release are lost.]\n"
 
 
@@ -119,6 +123,27 @@ def test_team_of_two_with_break_glass_depends_on_neither(team):
     assert (result.state, set(get_notes(result))) == ("ready", {"starts_alone", "fix_covered"})
     assert "Ava or Rae" in get_notes(result)["starts_alone"]
     assert result.value == "Break-glass available"
+
+
+def test_copied_invite_link_is_named_as_the_cause_until_the_accounts_are_separated(team):
+    breakages.use_playbook(team, FOUNDER_APPROVES)
+    breakages.approver_left(team)
+    enable_break_glass(team.organisation)
+    Person.objects.filter(pk=team.ava.pk).update(invite_link_copied_by=team.rae.pk)
+    User.objects.filter(pk=team.ava.user_id).update(is_email_unverified=True)
+    cause = "Ava and Rae cannot approve each other's requests, because their accounts have had access to the same"
+    query = {"environment": team.environment.pk, "playbook": "only-hosting"}
+
+    def count_on_form():
+        return sign_in(team.rae).get(reverse("rollbacks:new"), query, follow=True).text.count(escape(cause))
+
+    assert cause in check(team).message
+    assert "“Mark as different people”" in check(team).message
+    assert count_on_form() >= 2  # under Risks, and under "Why these approvers?"
+
+    mark_distinct(team.rae, team.ava, by=SYSTEM)
+    assert check(team).message == "A rollback needs approval, unless it is started with break-glass."
+    assert count_on_form() == 0
 
 
 @pytest.mark.parametrize("is_covered", [True, False])

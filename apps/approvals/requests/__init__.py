@@ -21,6 +21,7 @@ from apps.approvals.requests.pre_approvals import (
 from apps.approvals.requests.reasons import join_request_reasons, list_reason_lines, may_read_reason
 from apps.approvals.requests.reminders import MIN_REMINDER_INTERVAL, format_slot_roles, remind_approvers
 from apps.approvals.requests.satisfiability import (
+    explain_requester_duplicates,
     get_unsatisfiable_reason,
     list_approval_blockers,
     list_eligible_ids,

@@ -13,7 +13,12 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.self_approval import explain_missing_self_approval, explain_self_approval_cooldown
 from apps.approvals.rules.slots import accepts_any_approver, expand_slots, find_unfillable_slots, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
-from apps.approvals.voters.requesters import exclude_requester, find_blocked_requesters, get_duplicate_ids
+from apps.approvals.voters.requesters import (
+    exclude_requester,
+    explain_blocking_duplicates,
+    find_blocked_requesters,
+    get_duplicate_ids,
+)
 from apps.approvals.voters.voters import (
     get_eligible_assignments,
     get_roles_with_permission,
@@ -105,6 +110,15 @@ def get_unsatisfiable_reason(
     if remedy is None:
         return problem
     return f"{problem} {remedy or _suggest_remedy(approval_request, eligible_ids[first_unfillable])}"
+
+
+def explain_requester_duplicates(unsaved_request: ApprovalRequest) -> str:
+    """Return the cause and remedy if approval is impossible only because of the requester's possible duplicates."""
+    slot_roles = expand_slots(unsaved_request.rule)
+    if not slot_roles or not get_duplicate_ids(unsaved_request.requester, unsaved_request.requester_id):
+        return ""
+    candidate_ids = _list_candidate_ids(unsaved_request, slot_roles)
+    return explain_blocking_duplicates(unsaved_request, candidate_ids, [unsaved_request.requester_id])
 
 
 def list_unreviewed_approvers(

@@ -13,6 +13,7 @@ from apps.approvals.views.request_card import (
     build_card,
     build_preview_card,
     build_vote_summary,
+    list_pending_approvers,
 )
 from apps.approvals.views.rule_forms import CheckboxListField
 from apps.approvals.views.unreviewed_changes import describe_effect_on

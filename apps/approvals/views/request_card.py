@@ -16,7 +16,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot, 
 from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels
 from apps.approvals.requests.reminders import get_reminder_times
-from apps.approvals.requests.satisfiability import list_eligible_ids
+from apps.approvals.requests.satisfiability import explain_requester_duplicates, list_eligible_ids
 from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
 from apps.approvals.substitutes import get_names_by_slot
 from apps.approvals.voters import involvement
@@ -103,10 +103,27 @@ def build_preview_card(unsaved_request: ApprovalRequest, blocker: str = "") -> d
         "needed": len(rows),
         "blocker": blocker,
         "involved": "",
+        "duplicates_note": explain_requester_duplicates(unsaved_request),
         "slot_roles": slot_roles,
         "rule_sentences": split_explanation(explanation.partition(": ")[2] or explanation),  # without the approvers
         "pending_requests": [unsaved_request] if rows else [],
     }
+
+
+def list_pending_approvers(approval_request: ApprovalRequest) -> list[str]:
+    """Name who can cast each missing vote, as the card does. It makes no query for a closed request."""
+    if approval_request.state != ApprovalState.OPEN:
+        return []
+    slots = list(approval_request.vote_source.slots.all())
+    if not slots:
+        return []
+    votes_by_slot = {vote.slot_id: vote for vote in approval_request.vote_source.votes.select_related("person")}
+    rows = _build_slot_rows(approval_request, slots, votes_by_slot, get_role_names(approval_request.organisation_id))
+    return [
+        f"{row['name']} ({row['role']})" if "slot_position" in row else f"{row['role']} (no eligible member)"
+        for row in rows
+        if row["state"] == "waiting"
+    ]
 
 
 # The states that badges support.

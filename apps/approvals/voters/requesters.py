@@ -38,6 +38,32 @@ def exclude_requester(
     ]
 
 
+def explain_blocking_duplicates(
+    approval_request: ApprovalRequest, eligible_ids: Sequence[Sequence[UUID]], requester_ids: Iterable[UUID]
+) -> str:
+    """Name two accounts that, marked as different people, would let one of `requester_ids` get approval, or return "".
+
+    `eligible_ids` must still include the requesters' possible duplicates.
+    """
+    if not eligible_ids:
+        return ""
+    duplicates = get_cached_duplicates(approval_request.requester)
+    approver_ids = set(eligible_ids[0]).difference(approval_request.involved_ids)  # see `exclude_requester`
+    blocked_ids = find_blocked_requesters(approval_request, eligible_ids, requester_ids) if duplicates else set()
+    for (requester_id, other_id), match_label in sorted(duplicates.items()):
+        if requester_id not in blocked_ids or other_id not in approver_ids:
+            continue
+        first_slot, *other_slots = exclude_requester(approval_request, eligible_ids, requester_id)
+        if not find_unfillable_slots([[*first_slot, other_id], *other_slots]):
+            people = Person.objects.filter(pk__in=[requester_id, other_id]).order_by("name")
+            return (
+                f"{' and '.join(person.name for person in people)} cannot approve each other's requests, because their "
+                f"accounts have {match_label}. If they are different people, an administrator can select "
+                "“Mark as different people” under Settings → Users."
+            )
+    return ""
+
+
 def get_duplicate_ids(member: Person, requester_id: UUID) -> set[UUID]:
     """Return the IDs of the accounts that may belong to the same person as `requester_id`.
 

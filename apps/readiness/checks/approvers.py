@@ -84,7 +84,9 @@ def _check_authorisation(context: CheckContext, authorisation: Authorisation) ->
         return CheckResult(CheckName.APPROVERS, ReadinessState.NOT_READY, message, cause, fix)
     if authorisation.is_covered(planned.action) and is_small_team(context.environment.organisation_id):
         # Such a team has chosen to rely on break-glass, so only what that does not cover is a problem.
-        message = "A rollback can start without another approver."
+        message = "A rollback needs approval, unless it is started with break-glass."
+        if planned.policy.needs_no_approval:
+            message = "A rollback can start without another approver."
         if unmet := authorisation.find_unmet(planned):
             message = f"A rollback could start only with break-glass. {unmet.gap}"
         value = "None needed" if planned.policy.needs_no_approval else "Break-glass available"
@@ -126,7 +128,9 @@ def _check_case(
         return None
     if problem := _check_blocked_by_review(authorisation, case.policy, unmet, state, summary):
         return problem
-    if notice := authorisation.waiting_period_notice or explain_missing_self_approval(context.environment):
+    if unmet.duplicates_note:
+        fix = Fix("Review the possible duplicate accounts.", reverse("people:people"), FixAction.VIEW_DETAILS)
+    elif notice := authorisation.waiting_period_notice or explain_missing_self_approval(context.environment):
         fix = Fix(notice, reverse("people:people"), FixAction.VIEW_DETAILS)
     elif is_team_of_one(context.environment.organisation_id):
         fix = Fix(

@@ -45,7 +45,8 @@ def explain_fix_refusal(authorisation: Authorisation) -> str:
     requester_ids = authorisation.list_permitted_ids(REGISTER_DEPLOYMENTS, environment)
     if find_unmet([requirement], requester_ids) is None:
         return ""
-    return f"No one could approve deploying the fix after a rollback. {requirement.gap}"
+    gap = replace(requirement, requester_ids=requester_ids).gap
+    return f"No one could approve deploying the fix after a rollback. {gap}"
 
 
 def _lacks_restore_approver(authorisation: Authorisation) -> bool:

@@ -19,7 +19,7 @@ from apps.rollbacks import emergency
 from apps.rollbacks.advice.step_predictions import StepPrediction
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import runner_availability
-from apps.rollbacks.planning.approval_rules import get_approval_blockers
+from apps.rollbacks.planning.approval_rules import explain_break_glass_need, get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.manual_conversion import MANUAL_FINDING_CODE
 from apps.rollbacks.planning.plan_types import StepSpec
@@ -103,8 +103,9 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
             yield Issue(IssueLevel.BLOCKER, "target_gone", f"{target.version} is no longer available. {reason}")
     blockers = get_approval_blockers(environment, proposal_input.requester, draft.policy_decision, draft.steps)
     if any(blockers) and may_use(proposal_input.requester, emergency.describe_assessment(draft.assessment)):
-        message = "Too few other users could approve your rollback, so you would start it with break-glass."
-        yield Issue(IssueLevel.WARNING, "needs_break_glass", message)
+        cause = explain_break_glass_need(environment, proposal_input.requester, draft.policy_decision, draft.steps)
+        message = f"Too few other users could approve your rollback, so you would start it with break-glass. {cause}"
+        yield Issue(IssueLevel.WARNING, "needs_break_glass", message.rstrip())
         return
     for blocker in blockers:
         if blocker:  # empty if someone can approve

@@ -13,7 +13,12 @@ from apps.accounts.permission_codes import APPROVE, OPERATE, PROPOSE
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import get_effective_terms
-from apps.approvals.requests import StaleRequestError, list_approval_blockers, void_request
+from apps.approvals.requests import (
+    StaleRequestError,
+    explain_requester_duplicates,
+    list_approval_blockers,
+    void_request,
+)
 from apps.approvals.rules import (
     INCIDENT_IMPACTS,
     ApprovalRequirement,
@@ -26,6 +31,7 @@ from apps.approvals.rules import (
     evaluate_situation,
     exclude_own_permission_groups,
     expand_slots,
+    explain_missing_self_approval,
     satisfies,
 )
 from apps.core.compiled_queries import compiled_query
@@ -184,6 +190,15 @@ def get_approval_blockers(
     start_blocker, *step_reasons = list_approval_blockers(unsaved, PROPOSE, "propose")
     step_blockers = (f"{label}: {reason}" for label, reason in zip(step_terms, step_reasons, strict=True) if reason)
     return ApprovalBlockers(start_blocker, step=next(step_blockers, ""))
+
+
+def explain_break_glass_need(
+    environment: Environment, requester: Person, policy_decision: PolicyDecision, steps: Sequence[StepSpec]
+) -> str:
+    """Return why too few users can approve a plan, if the cause is not evident from its approvers, or ""."""
+    terms = [policy_decision.as_plan(), *get_step_terms(steps).values()]
+    notes = map(explain_requester_duplicates, build_requests_for_terms(environment, requester, terms))
+    return next(filter(None, notes), "") or explain_missing_self_approval(environment)
 
 
 def build_approval_warning(policy_decision: PolicyDecision, start_blocker: str) -> Finding | None:

@@ -19,7 +19,6 @@ from apps.approvals.break_glass.rule import may_use
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import request_approval, translate_vote_errors, void_request
-from apps.approvals.rules import explain_missing_self_approval
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
@@ -39,7 +38,11 @@ from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, canc
 from apps.rollbacks.models import Finding, Plan, Rollback, RollbackGroup
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.outcomes.worse import describe_undo
-from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
+from apps.rollbacks.planning.approval_rules import (
+    build_approval_warning,
+    explain_break_glass_need,
+    get_approval_blockers,
+)
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.effects import names_own_release, needs_target
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
@@ -223,11 +226,10 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
     If the requester could use break-glass instead, the draft only gets a note. If unreviewed changes decide the start's
     approvers, it gets a warning, because those must never prevent a proposal.
     """
-    blockers = get_approval_blockers(
-        proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
-    )
-    if any(blockers) and may_use(proposal_input.requester, emergency.describe_assessment(draft.assessment)):
-        cause = explain_missing_self_approval(proposal_input.environment)
+    environment, requester = proposal_input.environment, proposal_input.requester
+    blockers = get_approval_blockers(environment, requester, draft.policy_decision, draft.steps)
+    if any(blockers) and may_use(requester, emergency.describe_assessment(draft.assessment)):
+        cause = explain_break_glass_need(environment, requester, draft.policy_decision, draft.steps)
         note = Finding(
             level="warning",
             text=f"Too few other users can approve this plan, so it needs break-glass. {cause}".rstrip(),
@@ -236,10 +238,8 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
         return replace(draft, findings=[*draft.findings, note])
     start_blocker = "" if draft.policy_decision.awaits_review else blockers.start
     if reason := blockers.step or start_blocker:
-        if proposal_input.requester.organisation.break_glass_allowed:
-            reason = (
-                f"{may_use(proposal_input.requester, emergency.describe_assessment(draft.assessment)).reason} {reason}"
-            )
+        if requester.organisation.break_glass_allowed:
+            reason = f"{may_use(requester, emergency.describe_assessment(draft.assessment)).reason} {reason}"
         if draft.policy_decision.situation.assessments:  # another incident or an unconfirmed change may be the cause
             reason = f"{reason} {draft.policy_decision.explanation}"
         gate_causes = [finding["text"] for finding in draft.findings if finding.get("code") == RETAINED_GATE_CODE]

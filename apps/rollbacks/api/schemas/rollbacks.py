@@ -14,6 +14,7 @@ from pydantic import Field
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import Principal, may
 from apps.approvals.api import ApprovalStatus
+from apps.approvals.views import list_pending_approvers
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
@@ -215,6 +216,7 @@ class RollbackResponse(RollbackBase):
     changes: list[RollbackChange]
     compensated: list[int] = Field(description="The positions of the steps that were undone.")
     approvals: ApprovalStatus
+    pending_approvers: list[str] = Field(description="For each missing approval, a phrase that names who can give it.")
     timings: RollbackTimings
     approval: UUID | None = Field(
         default=None,
@@ -283,6 +285,7 @@ class RollbackResponse(RollbackBase):
             changes=[RollbackChange.model_validate(change) for change in get_changes(steps, plan)],
             compensated=[step.position for step in steps if step.compensated],
             approvals=ApprovalStatus.from_model(rollback.approval_request),
+            pending_approvers=list_pending_approvers(rollback.approval_request) if may_see_code else [],
             timings=RollbackTimings.model_validate(rollback),
             approval=approval,
         )
