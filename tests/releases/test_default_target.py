@@ -335,3 +335,14 @@ def test_old_target_has_a_warning(production, ivo, days_old, later_count, warnin
     browser = sign_in(ivo)
     for path in ("/", "/services/", "/services/portal/") if warning else ():
         assert warning in browser.get(path).content.decode(), path
+
+
+def test_uptime_before_monitoring_makes_a_release_a_target_but_not_known_good(production):
+    deployment = deploy(production, "v1", 10)
+    Deployment.objects.update(discovered=True, already_live_at=hours_ago(1.01))
+    deploy(production, "v2", 1)
+
+    eligibility = get_eligibility(deployment)
+
+    assert (get_default(production), eligibility.is_known_good) == ("v1", False)
+    assert "may not have been monitored" in eligibility.reason

@@ -77,7 +77,9 @@ FAULTY_STATUSES = (*VERDICT_STATUSES, TargetStatus.INCIDENT_CAUSE, TargetStatus.
 REASONS = {
     TargetStatus.VERIFIED: "Verified after it went live.",
     TargetStatus.MARKED_GOOD: "Marked as known good.",
-    TargetStatus.UNVERIFIED: "Unverified, but it served a whole verification window without an incident.",
+    TargetStatus.UNVERIFIED: (
+        "Unverified. It was live for a verification window with no recorded incident, but may not have been monitored."
+    ),
     TargetStatus.NO_EVIDENCE: "Not verified or marked as known good, and not seen live for an incident-free window.",
     TargetStatus.POSSIBLY_FAULTY: "This release showed signs of a fault in a verification that was inconclusive.",
     TargetStatus.VERIFICATION_FAILED: "This release failed verification.",

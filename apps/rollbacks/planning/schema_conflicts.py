@@ -26,7 +26,7 @@ from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk, describe_f
 COMPARED_GAPS = (None, Gap.LATE_BASELINE, Gap.UNREADABLE)
 NO_ALTERNATIVE_ADVICE = "No other release is known to fit."
 STATUS_CAVEATS = {
-    TargetStatus.UNVERIFIED: "It was not verified, but served a whole window without an incident.",
+    TargetStatus.UNVERIFIED: "It was not verified, but was live for a verification window with no recorded incident.",
     TargetStatus.NO_EVIDENCE: "It was not verified, so it is unknown whether it works.",
     TargetStatus.POSSIBLY_FAULTY: "Its verification was inconclusive, and showed signs of a fault.",
 }
