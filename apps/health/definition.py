@@ -45,6 +45,13 @@ def list_paths(environment: Environment) -> list[str]:
     return list(dict.fromkeys(environment.monitoring.paths)) or [get_version_path(environment) or HOME_PATH]
 
 
+def describe_paths(paths: list[str]) -> str:
+    """Return a label for what a figure covers, such as "home page", "/cart" or "3 monitored paths"."""
+    if len(paths) > 1:
+        return f"{len(paths)} monitored paths"
+    return "home page" if paths[0] == HOME_PATH else paths[0]
+
+
 def list_round_paths(environment: Environment, min_count: int = 1) -> list[str]:
     """Return a path for each request of one round, repeated as configured or as needed to reach `min_count`."""
     paths = list_paths(environment)

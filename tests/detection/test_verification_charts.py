@@ -79,6 +79,7 @@ def test_live_updates_include_the_verdict_of_the_live_release(environment, ada):
 
     assert 'data-verification="failed"' in html
     assert "40%" in html
+    assert "v1 is failed." in html  # the table has no row for some causes, such as a learned page
 
 
 def test_chart_queries_do_not_grow_with_the_history(environment, ada):
@@ -118,7 +119,7 @@ def test_line_breaks_where_nothing_was_measured(environment):
 
 @pytest.mark.parametrize(
     ("paths", "failing_path", "label"),
-    [(["/"], "/", "public URL"), (["/", "/cart"], "/", "/"), (["/", "/cart"], "/cart", "/cart")],
+    [(["/"], "/", "home page"), (["/", "/cart"], "/", "home page"), (["/", "/cart"], "/cart", "/cart")],
 )
 def test_table_names_the_path_whose_error_rate_it_shows(environment, paths, failing_path, label):
     deployment = DeploymentFactory(environment=environment)

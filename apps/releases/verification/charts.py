@@ -12,7 +12,7 @@ from django.db.models import F
 from django.utils import timezone
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
-from apps.health.definition import HOME_PATH
+from apps.health.definition import describe_paths
 from apps.health.models import HOST_SOURCE, IS_SMOKE_TEST_FAILURE, ReleaseObservation, VerificationSample
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.samples import count_errors, get_error_threshold_at, group_by_series
@@ -150,7 +150,6 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Verificatio
     for source in sorted({sample.source for sample in samples}, reverse=True):
         source_series = [series for series in judged_series if series.key.source == source]
         baseline = [sample for sample in samples if sample.source == source and sample.is_baseline]
-        has_other_paths = any(sample.source == source and sample.path not in ("", HOME_PATH) for sample in samples)
         for metric in (ERROR_RATE, LATENCY, ERROR_EVENTS):
             charted_samples = _select_worst_path(
                 metric, _list_judged_samples(metric, source_series) if source_series else baseline
@@ -158,7 +157,7 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Verificatio
             if metric.aggregate(charted_samples) is None:
                 continue
             threshold = error_threshold if metric is ERROR_RATE else None
-            label = _describe_source(charted_samples, has_other_paths=has_other_paths)
+            label = _describe_source(charted_samples)
             charts.append(
                 _build_chart(
                     metric, label, charted_samples, observation.window, observation.baseline_version, threshold
@@ -167,12 +166,12 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Verificatio
     return charts
 
 
-def _describe_source(samples: Sequence[VerificationSample], *, has_other_paths: bool) -> str:
-    """Return what the samples measured. One path of several is named, so that it is not taken for the whole site."""
+def _describe_source(samples: Sequence[VerificationSample]) -> str:
+    """Return what the samples measured. A single path is named, so that it is not taken for the whole site."""
     if samples[0].source != PUBLIC_URL_SOURCE:
         return f"{samples[0].source} connection"
     paths = {sample.path for sample in samples if not sample.is_baseline}
-    return (paths.pop() if len(paths) == 1 and has_other_paths else "") or "public URL"
+    return describe_paths(sorted(paths)) if paths and "" not in paths else "public URL"
 
 
 def _list_judged_samples(metric: Metric, source_series: Sequence[assessment.Series]) -> list[VerificationSample]:

@@ -10,6 +10,7 @@ from typing import Any
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, RunPurpose
+from apps.health.definition import describe_paths, list_paths
 from apps.health.samples import (
     Point,
     Readings,
@@ -55,6 +56,7 @@ class ChartData:
     limit: float
     now: datetime
     readings: Readings = field(default_factory=Readings)
+    coverage: str = ""  # the paths that are monitored now
 
     @property
     def is_failing(self) -> bool:
@@ -128,7 +130,7 @@ def build_chart(
         # "rest" is the text that follows the version in the marker's label.
         labels = {"label": "Deployed"} if external else {"label": suspect.version, "rest": go_live.label}
         markers.insert(0, {"at": released_at, "kind": "deployed", **labels})
-    return ChartData(points, markers, threshold, chart_end, metrics)
+    return ChartData(points, markers, threshold, chart_end, metrics, describe_paths(list_paths(environment)))
 
 
 def _get_chart_start(incident: Incident, released_at: datetime | None, chart_end: datetime) -> datetime:
