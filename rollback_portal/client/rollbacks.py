@@ -151,7 +151,7 @@ def _format_option(option: RecoveryOption) -> str:
     if option["run_minutes"] is not None:
         total_minutes = option["approval_minutes"] + option["run_minutes"]
         duration = f"{total_minutes}m including approval"
-    data_loss = option["data_loss_description"] or "none"
+    data_loss = option["data_loss_description"] or "none known"
     return f"{option['playbook']}  ({duration}; {option['approvers']}; data loss: {data_loss})"
 
 
@@ -338,7 +338,7 @@ def _describe_situation(portal: PortalClient, rollback: Rollback) -> list[str]:
     live = next((entry["live"] for entry in environments if entry["name"] == rollback["environment"]), None)
     live_version = groups.format_live_release(live) if live else "unknown"
     error_percent = incident.get("error_percent")
-    error_rate = "unknown (no recent data)" if error_percent is None else f"{error_percent:.3g}%"
+    error_rate = "unknown (no recent data)" if error_percent is None else f"{error_percent:.3g}% on monitored paths"
     return [
         f"Incident: {lookup.format_incident(incident)}",
         f"Live version: {live_version}",

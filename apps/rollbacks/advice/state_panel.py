@@ -56,7 +56,7 @@ from apps.web.decision_panel import (
 )
 
 STATE_PANEL_ID = "state"
-UNKNOWN_LOSS_TEXT = "The plan lists all data loss before you submit it."
+UNKNOWN_LOSS_TEXT = "The plan lists any known data loss before you submit it."
 FLAG_OPERATIONS = (Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS)
 FAILING_KINDS = (ConditionKind.CHECKS, ConditionKind.PROCESS)
 ADVICE_ICONS = {
