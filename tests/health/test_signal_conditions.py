@@ -136,7 +136,7 @@ def test_reported_incident_outlasts_passing_checks_and_follows_its_assessment(en
     record_rounds(environment, "." * 10)
     lifecycle.change_severity(incident, by=engineer, severity="P1")
     lifecycle.set_privacy_risk(incident, by=engineer, at_risk=True)
-    expected = "INC-1 was reported as P1, with personal data or compliance at risk."
+    expected = "INC-1 was reported as P1, with personal data or compliance at risk, and is still open."
     assert describe(environment, "user_report", days=30) == [expected]
     lifecycle.resolve(incident, by=engineer)
     assert describe(environment, "user_report") == []
@@ -154,7 +154,7 @@ def test_only_the_primary_environment_learns_of_an_incident(environment):
 def test_report_survives_a_merge_into_a_detected_incident(environment, engineer):
     survivor = IncidentFactory(environment=environment, detected=True)
     merge(IncidentFactory(environment=environment), survivor, by=engineer)
-    assert describe(environment, "user_report") == ["INC-1 was reported as P1."]
+    assert describe(environment, "user_report") == ["INC-1 was reported as P1, and is still open."]
 
 
 def test_users_reports_are_counted_for_an_hour(environment, engineer):

@@ -15,6 +15,7 @@ from apps.incidents import lifecycle
 from apps.incidents.impact import add_environments
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
+from apps.releases.tracking.live_release import set_live
 from apps.rollbacks.diagnosis import Advice, diagnose, load_reports, load_states
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -324,3 +325,30 @@ def test_reports_take_the_same_number_of_queries_for_any_number_of_environments(
         add_environments(story.incident, [other], by=SYSTEM)
         open_condition(other, "verification")
     assert count_queries() == count
+
+
+def test_history_attributes_an_earlier_switch_to_its_run(story):
+    run = story.roll_back("v2", "v1", ago=3400)
+    Rollback.objects.update(finished_at=seconds_ago(3390))
+    lifecycle.resolve(story.incident, by=SYSTEM, anyway=True)
+    story.deploy("v3", ago=3000)
+    set_live(story.environment, story.get("v1"), since=seconds_ago(10), source="host", verifies=False)
+
+    own_switch, _, external_switch = [change.text for change in read_report(story).changed[-3:]]
+
+    assert own_switch.startswith(run.reference)
+    assert external_switch == "v1 was reported live again."
+
+
+def test_release_that_predates_monitoring_is_described_so_after_it_returns(story):
+    first = story.get("v2")
+    discovered_at = first.deployed_at + timedelta(minutes=6)
+    Deployment.objects.filter(pk=first.pk).update(discovered=True, created_at=discovered_at)
+    first.live_periods.update(started_at=first.deployed_at)
+    story.deploy("v3", ago=1000)
+    story.roll_back("v3", "v2", ago=500)
+
+    changes = {change.text: change.at for change in read_report(story).changed}
+
+    assert changes["v2 was already live when monitoring began."] == discovered_at
+    assert "v2 was reported live." not in changes

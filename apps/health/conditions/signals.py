@@ -145,7 +145,8 @@ def _describe_report(condition: Condition) -> str:
     figures = ReportFigures.from_condition(condition)
     if figures.incident_id:
         risk = ", with personal data or compliance at risk" if figures.is_privacy_risk else ""
-        return f"{figures.reference} was reported as {figures.severity}{risk}."
+        status = ", and is still open" if condition.is_open else ""
+        return f"{figures.reference} was reported as {figures.severity}{risk}{status}."
     critical = f" ({figures.critical_count:,} critical)" if figures.critical_count else ""
     return f"Users reported {format_count(figures.count, 'problem')}{critical}."
 

@@ -46,7 +46,7 @@ def build_report(state: State, history: ChangeHistory) -> StateReport:
     return StateReport(
         observed=(*(observe(row, state) for row in state.conditions if not _predates_release(row, state)), *upstream),
         changed=tuple(
-            Observation(change.at, change.text)
+            Observation(change.at, _describe_change(change, state))
             for change in history.list_changes(state.failure_started_at or state.now)
             if not any(_has_made(run, change) for run in actions)
         ),
@@ -65,6 +65,15 @@ def _is_response(run: Rollback, state: State) -> bool:
     if any(run.incident_id == row.incident.pk for row in state.incidents):
         return True
     return _is_before(state.failure_started_at, run.finished_at or state.now)
+
+
+def _describe_change(change: Change, state: State) -> str:
+    """Attribute a switch to the run that made it, even if that run answered an earlier failure."""
+    for run in state.approved_runs:
+        is_own_switch = _has_made(run, change) and change.at <= adjust_time(run.finished_at or state.now)
+        if is_own_switch and (action := describe_action(run)):
+            return action.text
+    return change.text
 
 
 def _has_made(run: Rollback, change: Change) -> bool:

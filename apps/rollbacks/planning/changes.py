@@ -26,6 +26,7 @@ from apps.rollbacks.planning.schema_changes import format_names
 MAX_CHANGE_AGE = timedelta(days=1)  # the release that was live when the failure began is listed however old it is
 MAX_CHANGES_PER_SOURCE = 3
 MAX_PERIODS = 12
+MAX_DISCOVERY_DELAY = timedelta(minutes=1)  # between a sighting and the creation of its deployment's row
 
 
 class ChangeKind(StrEnum):
@@ -121,8 +122,8 @@ def _iter_period_changes(period: LivePeriod, earlier: Sequence[LivePeriod]) -> I
     is_new_build = previous is None or not has_same_build(previous, deployment)
     names = deployment.changed_variables
     is_reconfigured = names or (previous is not None and has_other_configuration(previous, deployment))
-    if deployment.already_live_at:
-        yield Change(ChangeKind.CODE, deployment.already_live_at, f"{version} was already live when monitoring began.")
+    if already_live_at := _get_already_live_time(period):
+        yield Change(ChangeKind.CODE, already_live_at, f"{version} was already live when monitoring began.")
     elif is_new_build or (previous and previous.version != version):
         yield Change(ChangeKind.CODE, at, f"{version} was reported live.")
     elif not is_reconfigured:
@@ -135,6 +136,16 @@ def _iter_period_changes(period: LivePeriod, earlier: Sequence[LivePeriod]) -> I
         yield Change(ChangeKind.SCHEMA, at, f"{version} was registered with {migrations}.")
     if flags := list_new_flags(deployment, previous):
         yield Change(ChangeKind.FLAGS, at, f"{version} added {format_names(flags)}.")
+
+
+def _get_already_live_time(period: LivePeriod) -> datetime | None:
+    """Return when monitoring began, if the deployment's first period was backdated to before that.
+
+    Going live again clears `already_live_at`. The period then still starts before the deployment was discovered.
+    """
+    deployment = period.deployment
+    is_backdated = period.started_at == deployment.deployed_at < deployment.created_at - MAX_DISCOVERY_DELAY
+    return deployment.already_live_at or (deployment.created_at if deployment.discovered and is_backdated else None)
 
 
 def _iter_rollout_changes(incoming: Deployment) -> Iterator[Change]:
