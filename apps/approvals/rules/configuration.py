@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from uuid import UUID
 
-from apps.accounts.baseline_entries import EntryKind, Selector, select_environment
+from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.permissions import RolePermissions, load_roles
 from apps.approvals.baseline.entries import Entry, build_rule, load_entries
 from apps.approvals.models import Rule
@@ -32,8 +33,9 @@ class Configuration:
         for situation in situations:
             if situation.kind == START_KIND and situation.procedure:
                 selectors.append(Selector(EntryKind.PLAYBOOK, part=situation.procedure))
-            for scope in situation.scopes:
-                selectors += select_environment(UUID(scope.environment))
+            selectors += [Selector(EntryKind.ENVIRONMENT, UUID(scope.environment)) for scope in situation.scopes]
+            if situation.scopes:  # targets belong to the first scope
+                selectors.append(Selector(EntryKind.CONNECTION, UUID(situation.scopes[0].environment)))
         return cls(organisation_id, load_entries(organisation_id, selectors), load_roles(organisation_id))
 
     @cached_property
@@ -93,7 +95,16 @@ class Configuration:
         return bool(entry.approved == (situation.revision_hash or entry.live))
 
     def _filter(self, kind: EntryKind, subject_id: str = "") -> list[Entry]:
-        return [entry for entry in self.entries if entry.kind == kind and subject_id in ("", str(entry.subject_id))]
+        return self._entries_by_subject.get((kind, subject_id), [])
+
+    @cached_property
+    def _entries_by_subject(self) -> dict[tuple[EntryKind, str], list[Entry]]:
+        """The subject "" has all entries of its kind."""
+        entries = defaultdict(list)
+        for entry in self.entries:
+            entries[entry.kind, ""].append(entry)
+            entries[entry.kind, str(entry.subject_id)].append(entry)
+        return entries
 
 
 def list_rule_versions(organisation_id: UUID) -> list[Rule]:

@@ -27,6 +27,7 @@ from apps.approvals.rules import (
     get_people_with_login,
     suggest_self_approval,
 )
+from apps.core.array_lookups import match_ids
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments import permissions
@@ -111,10 +112,10 @@ def can_anyone_lift(freeze: Freeze, now: datetime) -> bool:
 def _load_rule_scopes(organisation_id: UUID, freezes: Sequence[Freeze]) -> dict[Environment, list[EnvironmentScope]]:
     """Return the approval rule scopes of each environment that one of the freezes covers."""
     production_uses = list_production_uses(organisation_id)
-    environments = Environment.objects.filter(organisation_id=organisation_id)
+    environments = Environment.objects.filter(organisation_id=organisation_id).only("organisation", "service", "kind")
     frozen = [environment for environment in environments if any(freeze.covers(environment) for freeze in freezes)]
     # Hundreds of environments share a few connections, so each connection is compared with production only once.
-    links = EnvironmentConnection.objects.filter(environment__in=frozen)
+    links = EnvironmentConnection.objects.filter(match_ids("environment", [environment.pk for environment in frozen]))
     connections = Connection.objects.filter(pk__in=links.values("connection")).select_related("runner")
     shared = [connection for connection in connections if find_production_use(production_uses, connection)]
     reaching_ids = set(links.filter(connection__in=shared).values_list("environment", flat=True))
