@@ -7,8 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from django.contrib.postgres.expressions import ArraySubquery
+from django.db.models import OuterRef
+
 from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
+from apps.core.array_lookups import match_ids
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.playbooks.definition import ActionStep, CheckStep, Definition, OnFailure, can_run_in
 from apps.playbooks.linter.findings import Finding, warning
@@ -25,14 +29,21 @@ def find_unavailable_uses(definition: Definition, viewer: Person) -> dict[str, s
         Environment.objects.filter(organisation_id=viewer.organisation_id, archived_at=None),
         get_internal_visibility(viewer),
     )
-    connections = Connection.objects.active_in(viewer.organisation_id).filter(MAY_HAVE_UNAVAILABLE)
-    links = EnvironmentConnection.objects.filter(environment__in=environments, connection__in=connections)
-    applicable = dict.fromkeys(
-        (link.role, link.connection)
-        for link in links.select_related("connection", "environment__service").order_by("connection__name")
-        if definition.applies_to.includes_service(link.environment.service.known_slugs)
-        and can_run_in(definition, link.environment.kind)
+    rows = environments.values_list("pk", "kind", "service__slug", "service__former_slugs")
+    applicable_ids = [
+        pk
+        for pk, kind, slug, former_slugs in rows
+        if definition.applies_to.includes_service(frozenset({slug, *former_slugs})) and can_run_in(definition, kind)
+    ]
+    # Hundreds of environments share a few connections, so each connection is loaded only once.
+    links = EnvironmentConnection.objects.filter(match_ids("environment", applicable_ids), connection=OuterRef("pk"))
+    connections = (
+        Connection.objects.active_in(viewer.organisation_id)
+        .filter(MAY_HAVE_UNAVAILABLE)
+        .annotate(linked_roles=ArraySubquery(links.order_by("role").values("role").distinct()))
+        .order_by("name")
     )
+    applicable = [(role, connection) for connection in connections for role in connection.linked_roles]
     shows_details = bool(applicable and may_see(viewer))
     reasons: dict[str, str] = {}
     for role, connection in applicable:
