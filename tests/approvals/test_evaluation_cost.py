@@ -5,6 +5,8 @@ from dataclasses import replace
 from unittest.mock import MagicMock
 
 import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 
 from apps.accounts.baseline_entries import EntryKind
 from apps.approvals.rules.configuration import Configuration
@@ -44,3 +46,13 @@ def test_decision_passes_over_the_entries_once(organisation, situation):
     decide_policy(replace(configuration, entries=entries), situation, None)
 
     assert entries.__iter__.call_count == 1
+
+
+def test_many_environments_are_read_with_one_selector(organisation, situation, monkeypatch):
+    expected = Configuration.load(organisation.pk, [situation]).entries
+    monkeypatch.setattr("apps.approvals.rules.configuration.MAX_SEPARATE_SCOPES", 1)
+
+    with CaptureQueriesContext(connection) as queries:
+        assert Configuration.load(organisation.pk, [situation]).entries == expected
+
+    assert sum(query["sql"].count('"kind": "environment"') for query in queries) == 1

@@ -17,6 +17,8 @@ from apps.approvals.rules.removed_approvers import load_small_team
 from apps.approvals.rules.self_approvers import SelfApprovers
 from apps.approvals.rules.vocabulary import START_KIND
 
+MAX_SEPARATE_SCOPES = 20  # beyond this, reading every environment's kind at once is faster
+
 
 @dataclass(frozen=True)
 class Configuration:
@@ -33,7 +35,10 @@ class Configuration:
         for situation in situations:
             if situation.kind == START_KIND and situation.procedure:
                 selectors.append(Selector(EntryKind.PLAYBOOK, part=situation.procedure))
-            selectors += [Selector(EntryKind.ENVIRONMENT, UUID(scope.environment)) for scope in situation.scopes]
+            if len(situation.scopes) > MAX_SEPARATE_SCOPES:
+                selectors.append(Selector(EntryKind.ENVIRONMENT))
+            else:
+                selectors += [Selector(EntryKind.ENVIRONMENT, UUID(scope.environment)) for scope in situation.scopes]
             if situation.scopes:  # targets belong to the first scope
                 selectors.append(Selector(EntryKind.CONNECTION, UUID(situation.scopes[0].environment)))
         return cls(organisation_id, load_entries(organisation_id, selectors), load_roles(organisation_id))
