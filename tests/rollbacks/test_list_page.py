@@ -2,6 +2,8 @@
 
 from apps.deployments.freezes.lifecycle import freeze_all
 from apps.deployments.freezes.lifting import request_lift
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.data_loss import prefetch_loss_data
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
@@ -24,3 +26,10 @@ def test_other_approval_requests_are_listed_unless_filtered(scenario):
     browser = sign_in(scenario.rae)
     assert [row.id for row in browser.get("/rollbacks/").context["rows"]] == [lift_request.pk]
     assert browser.get("/rollbacks/?state=failed").context["rows"] == []
+
+
+def test_loss_data_hashes_neither_all_plans_nor_all_steps(db):
+    query_plan = prefetch_loss_data(Rollback.objects.all()).explain()
+
+    assert query_plan.count("on rollbacks_plan") == 2  # to look for a schema risk, and to load it
+    assert query_plan.count("hashed SubPlan") == 0

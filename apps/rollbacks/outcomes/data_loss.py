@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from django.db.models import Case, Exists, Func, OuterRef, Prefetch, Q, QuerySet, Subquery, TextField, Value, When
+from django.db.models import Case, Func, OuterRef, Prefetch, Q, QuerySet, Subquery, TextField, Value, When
+from django.db.models.lookups import Contains, IsNull
 
 from apps.playbooks.definition import MESSAGE_ROLES
 from apps.rollbacks.models import Plan, Rollback, Step
@@ -21,8 +22,9 @@ from rollback_portal.sdk.shared.restore_points import RESTORE_RELEASE
 
 HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
 PLAN_TEXT = Func("canonical", Value("UTF8"), function="convert_from", output_field=TextField())
-HAS_SCHEMA_RISK = Exists(
-    Plan.objects.alias(text=PLAN_TEXT).filter(pk=OuterRef("plan_id"), text__contains='"schema_risk":')
+# A scalar subquery reads only the run's plan. For EXISTS in a CASE or an OR, Postgres may search and hash every plan.
+HAS_SCHEMA_RISK = Subquery(
+    Plan.objects.filter(pk=OuterRef("plan_id")).values(has_risk=Contains(PLAN_TEXT, '"schema_risk":'))
 )
 
 
@@ -99,11 +101,12 @@ def list_planned_risks(plan: PlanDocument) -> list[str]:
     return [risk for risk in (plan.get("schema_risk"), *plan.get("risks", ())) if risk]
 
 
-def _is_incomplete(run_field: str) -> Exists:
+def _is_incomplete(run_field: str) -> IsNull:
     """Return a condition that is true if a changing step of the run did not succeed or was undone."""
     steps = Step.objects.filter(rollback_id=OuterRef(run_field), kind__in=CHANGING_KINDS)
     steps = steps.exclude(role__in=sorted(MESSAGE_ROLES))
-    return Exists(steps.filter(~Q(state=StepState.SUCCEEDED) | Q(compensated=True)))
+    incomplete = steps.filter(~Q(state=StepState.SUCCEEDED) | Q(compensated=True))
+    return IsNull(Subquery(incomplete.order_by().values("pk")[:1]), False)  # not EXISTS; see `HAS_SCHEMA_RISK`
 
 
 def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossStatus]:
