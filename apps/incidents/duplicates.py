@@ -12,11 +12,13 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.conf import settings
+from django.contrib.postgres.expressions import ArraySubquery
 from django.db.models import OuterRef, Q, QuerySet
 from django.db.models.functions import Coalesce
 from django.http import HttpRequest
 
 from apps.accounts.permissions import FULL_VISIBILITY, Actor, Visibility, filter_by_visibility, get_visibility
+from apps.core.array_lookups import EqualsAny
 from apps.core.base_path import is_api_path, with_base_path
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError
 from apps.incidents.models import Incident
@@ -49,9 +51,11 @@ def build_incident_filter(
 
     Pass the viewer's `visibility` unless access to the rows is checked separately.
     """
-    if isinstance(incident_id, OuterRef):
-        incident_id = OuterRef(incident_id)  # the filter adds a level of subquery
-    return Q(**{f"{field}__in": get_with_duplicates(incident_id, visibility).values("pk")})
+    if isinstance(incident_id, OuterRef):  # an array that depends on the outer row may be rebuilt for each comparison
+        incidents = get_with_duplicates(OuterRef(incident_id), visibility)  # the filter adds a level of subquery
+        return Q(**{f"{field}__in": incidents.values("pk")})
+    # An array filters the rows first. Postgres would apply an IN subquery only after a caller's joins.
+    return Q(EqualsAny(field, ArraySubquery(get_with_duplicates(incident_id, visibility).order_by().values("pk"))))
 
 
 def select_survivor_field(name: str) -> Coalesce:

@@ -54,7 +54,8 @@ def list_candidates(incident: Incident, selected: Iterable[int] = ()) -> list[Ev
         .exclude(kind__startswith="postmortem.")
         .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=grouped_rollback_ids)
     )
-    is_listed = Q(pk__in=events.values("pk")[:MAX_EVENTS]) | Q(seq__in=[*selected, *history.cause_seqs])
+    event_ids = list(events.values_list("pk", flat=True)[:MAX_EVENTS])  # OR with a subquery could use no index
+    is_listed = Q(pk__in=event_ids) | Q(seq__in=[*selected, *history.cause_seqs])
     timeline = history.build_timeline(history.selectable_events.filter(is_listed))
     return apply_release_times(timeline, get_release_times(incident, timeline))
 

@@ -11,17 +11,15 @@ from copy import copy
 from typing import Any
 from uuid import UUID
 
-from django.contrib.postgres.expressions import ArraySubquery
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
 from apps.accounts.permissions import FULL_VISIBILITY, Actor, Visibility, can_see, filter_by_visibility
-from apps.core.array_lookups import EqualsAny
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.deployments.models import Environment, Service
 from apps.deployments.services import require_active
 from apps.incidents import events
-from apps.incidents.duplicates import get_with_duplicates, raise_if_merged
+from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.impact import impact_history
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
@@ -83,9 +81,7 @@ def get_runs(incident: Incident) -> QuerySet[Any]:
 
 def get_runs_with_duplicates(incident: Incident) -> QuerySet[Any]:
     """Like `get_runs`, with the runs of the incidents that were merged into it."""
-    # An array filters the runs first. Postgres would apply an IN subquery only after a caller's many joins.
-    incident_ids = ArraySubquery(get_with_duplicates(incident.pk).order_by().values("pk"))
-    runs = incident.rollbacks.model.objects.filter(EqualsAny("incident", incident_ids))
+    runs = incident.rollbacks.model.objects.filter(build_incident_filter(incident.pk))
     return filter_by_visibility(runs, incident.viewer_visibility)
 
 
