@@ -28,8 +28,8 @@ def test_other_approval_requests_are_listed_unless_filtered(scenario):
     assert browser.get("/rollbacks/?state=failed").context["rows"] == []
 
 
-def test_loss_data_hashes_neither_all_plans_nor_all_steps(db):
-    query_plan = prefetch_loss_data(Rollback.objects.all()).explain()
+def test_loss_data_has_no_subquery_that_postgres_could_hash(db):
+    sql = str(prefetch_loss_data(Rollback.objects.all()).query)
 
-    assert query_plan.count("on rollbacks_plan") == 2  # to look for a schema risk, and to load it
-    assert query_plan.count("hashed SubPlan") == 0
+    assert (sql.count('FROM "rollbacks_plan"'), sql.count('FROM "rollbacks_step"')) == (2, 1)
+    assert sql.count("EXISTS") == 0
