@@ -24,8 +24,7 @@ from apps.approvals.rules import (
     explain_self_approval_cooldown,
     get_people_with_login,
 )
-from apps.approvals.voters import find_blocked_requesters, get_eligible_assignments
-from apps.approvals.voters.requesters import explain_blocking_duplicates
+from apps.approvals.voters import explain_blocking_duplicates, find_blocked_requesters, get_eligible_assignments
 from apps.readiness.context import CheckContext
 from apps.readiness.results import NoteCode
 from apps.rollbacks import emergency

@@ -1,4 +1,4 @@
 from apps.approvals.voters.monitor_owner import ExcusableInvolvement, get_barred_requester_id
-from apps.approvals.voters.requesters import exclude_requester, find_blocked_requesters
+from apps.approvals.voters.requesters import exclude_requester, explain_blocking_duplicates, find_blocked_requesters
 from apps.approvals.voters.slot_matching import list_awaited_roles
 from apps.approvals.voters.voters import get_eligible_assignments, get_roles_with_permission, list_open_slots
