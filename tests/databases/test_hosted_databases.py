@@ -158,7 +158,7 @@ def test_invalid_offer_is_never_due(project):
 def test_manually_installed_runner_is_not_told_to_run_the_installer(project):
     target = project.release("v1")
     project.release("v2")
-    project.report(program="/home/ana/runner.pyz")
+    project.report(program="/opt/runner.pyz")
     fix, page = project.get_fix(target), project.get_page()
     assert (fix.command, "runner.toml" in fix.instruction) == ("", True)
     assert fix.instruction in page

@@ -216,7 +216,7 @@ def test_refusals_name_a_remedy_and_record_no_read(host, monkeypatch):
     assert get_refusal() == ("no_consent", "sudo python3 /usr/local/bin/runner.pyz install --read-logs")
     host.report(program=STANDARD_INSTALLATION.program)
     assert get_refusal() == ("no_consent", "sudo python3 /usr/local/bin/runner.pyz install --read-logs")
-    host.report(program="/home/ana/runner.pyz")
+    host.report(program="/opt/runner.pyz")
     assert get_refusal() == ("no_consent", "")
     Runner.objects.update(version="0.10.0")
     assert get_refusal() == ("runner_outdated", "")
