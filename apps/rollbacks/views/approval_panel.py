@@ -90,6 +90,7 @@ class RunApproval:
         if self.context["is_failing"]:
             before = "" if readings.baseline_error_percent is None else format_percent(readings.baseline_error_percent)
             signals = (Signal("Error rate", before, format_percent(readings.error_percent)),)
+            reason = reason or "Synthetic checks are failing."
         return Why(detail=reason or NO_REASON_MESSAGE, signals=signals)
 
     def _build_risks(self) -> Risks:

@@ -85,7 +85,8 @@ def test_why_has_the_error_rate_only_while_it_fails(scenario: Scenario) -> None:
     assert get_panel(scenario.ava, rollback).why.signals == ()
 
     record_probe_round(scenario.environment, failures=7)
-    assert get_panel(scenario.ava, rollback).why.signals == (Signal("Error rate", "", "35%"),)
+    why = get_panel(scenario.ava, rollback).why
+    assert (why.detail, why.signals) == ("Synthetic checks are failing.", (Signal("Error rate", "", "35%"),))
 
 
 def test_panel_shows_a_condition_that_began_after_planning(scenario: Scenario) -> None:
