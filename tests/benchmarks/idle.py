@@ -33,7 +33,7 @@ class Round(NamedTuple):
     unit_seconds: float
 
 
-SCENARIOS = {"empty": Scenario("Empty installation", "up", 1.5, 450), "demo": Scenario("Demo", "demo", 4.5, None)}
+SCENARIOS = {"empty": Scenario("Empty installation", "up", 1.5, 450), "demo": Scenario("Demo", "demo", 4, None)}
 
 
 def measure_round(instance: Instance, seconds: float) -> Round:
