@@ -162,7 +162,7 @@ def test_manually_installed_runner_is_not_told_to_run_the_installer(project):
     fix, page = project.get_fix(target), project.get_page()
     assert (fix.command, "runner.toml" in fix.instruction) == ("", True)
     assert fix.instruction in page
-    assert 'href=""' not in page
+    assert ">Add connection</a></p>" not in page
 
 
 def test_failed_read_shows_the_runners_remedy_and_is_no_outage(project):
