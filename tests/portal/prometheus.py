@@ -35,12 +35,18 @@ def run_prometheus(folder: Path, config: str) -> Iterator[str]:
 def wait_for_alerts(base_url: str, *names: str) -> None:
     """Wait until exactly these alerts are firing."""
 
-    def alerts_match() -> bool:
+    def list_firing_alerts() -> list[dict[str, str]] | None:
         try:
             with urlopen(f"{base_url}/api/v1/alerts") as response:
                 alerts = json.load(response)["data"]["alerts"]
         except OSError:  # it is still starting
-            return False
-        return {alert["labels"]["alertname"] for alert in alerts if alert["state"] == "firing"} == set(names)
+            return None
+        return [alert["labels"] for alert in alerts if alert["state"] == "firing"]
 
-    wait_until(alerts_match, timeout=60, description=f"{' and '.join(names) or 'no alerts'} at Prometheus")
+    wait_until(
+        list_firing_alerts,
+        timeout=60,
+        interval=0.5,
+        condition=lambda alerts: alerts is not None and {labels["alertname"] for labels in alerts} == set(names),
+        description=f"{' and '.join(names) or 'no alerts'} at Prometheus",
+    )
