@@ -27,7 +27,8 @@ COMMANDS = (
     "backup {directory}/backup.tar",
 )
 # One country's calendar loads in milliseconds, whereas preloading all of them would cost every process 10 MB.
-HOLIDAY_MODULE_PREFIXES = ("holidays.", "dateutil.easter")
+# `random` loads the C module `_sha2` for its first text seed.
+SMALL_MODULE_PREFIXES = ("holidays.", "dateutil.easter", "_sha2")
 START_WORKER = """
 from unittest.mock import patch
 import django
@@ -70,7 +71,7 @@ def test_commands_import_nothing_inside_a_transaction(
             result = subprocess.run(probe, cwd=ROOT, env=env, capture_output=True, text=True)
             assert result.returncode == 0, result.stderr
             modules = json.loads(report.read_text())
-            imports[command] = [name for name in modules if not name.startswith(HOLIDAY_MODULE_PREFIXES)]
+            imports[command] = [name for name in modules if not name.startswith(SMALL_MODULE_PREFIXES)]
     assert {command: modules for command, modules in imports.items() if modules} == {}
 
 
