@@ -85,6 +85,14 @@ def test_link_in_the_state_directory_cannot_create_a_file_elsewhere(server, link
     assert not (server / "protected").exists()
 
 
+def test_state_is_written_when_the_user_cannot_read_the_standard_library(server):
+    """As with `sudo python3 runner.pyz rollback`, if that Python is installed in root's home directory."""
+    hide_modules = "import encodings\nencodings.__path__.clear()\nsys.path.clear()\n"
+    result = run_as_runner(server, f"{hide_modules}state.write_durably(Path('state/entry.json'), dict(user='Zoë'))")
+    assert result.returncode == 0, result.stderr
+    assert json.loads((server / "state" / "entry.json").read_bytes()) == {"user": "Zoë"}
+
+
 @pytest.mark.parametrize(
     ("link_owner", "file_owner", "expected"),
     [(DEPLOY_USER_ID, DEPLOY_USER_ID, "TAG=1"), (0, DEPLOY_USER_ID, "TAG=1"), (DEPLOY_USER_ID, 0, "TAG=2")],

@@ -85,7 +85,7 @@ def save_identity(directory: Path, identity: Identity) -> None:
 def write_durably(path: Path, values: Mapping[str, object]) -> None:
     """Replace a JSON file atomically, with mode 0600. It survives a power failure once this returns."""
     temporary_path = path.with_suffix(".tmp")
-    with open(temporary_path, "w", encoding="ascii", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+    with open(temporary_path, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
         json.dump(values, file)
         file.flush()
         os.fsync(file.fileno())
