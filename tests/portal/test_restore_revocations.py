@@ -183,10 +183,14 @@ def test_skipping_does_not_reconnect_a_replaced_machine(admin: Person) -> None:
 
 
 def test_pre_approval_stays_ended(calm_scenario, pre_approval) -> None:
-    backup = Backup()
-    ended_at = pre_approvals.end(pre_approval, by=calm_scenario.rae, reason="no longer needed").ended_at
-    assert backup.restore().to_review == []
-    assert reload(pre_approval).ended_at == ended_at
+    with transaction.atomic():  # the scenario commits its rows
+        backup = Backup()
+        ended_at = pre_approvals.end(pre_approval, by=calm_scenario.rae, reason="no longer needed").ended_at
+        backup.load()
+        assert reload(pre_approval).ended_at is None
+        assert reapply_revocations().to_review == []
+        assert reload(pre_approval).ended_at == ended_at
+        transaction.set_rollback(True)
 
 
 def test_unchanged_access_is_kept_and_sessions_end(admin: Person, colleague: Person, client: Client) -> None:

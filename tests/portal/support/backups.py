@@ -27,6 +27,7 @@ class Backup:
     """A savepoint stands in for the backup, and rolling back to it for loading the dump."""
 
     def __init__(self) -> None:
+        assert connection.in_atomic_block, "Outside a transaction, a savepoint does nothing."
         self.time = database_now()
         self.made_at = format_timestamp(self.time)
         self.heads = {head.pk: ChainPosition(head.seq, bytes(head.hash)) for head in ChainHead.objects.all()}
