@@ -1,11 +1,15 @@
 """A scripted portal on loopback, and a runner process started from the single file."""
 
+import functools
 import json
+import py_compile
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 import uuid
+import zipfile
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
@@ -122,12 +126,29 @@ def build_job(*, key=KEY, runner_id=RUNNER_ID, expires_in=60, **fields) -> tuple
     return envelope.id, sign(envelope, key)
 
 
+@functools.cache
+def build_compiled_archive() -> bytes:
+    """Return the runner's zipapp with bytecode added. Compiling the sources takes two thirds of its start-up time."""
+    with tempfile.TemporaryDirectory() as directory:
+        archive_path = Path(directory, "runner.pyz")
+        archive_path.write_bytes(build_archive("runner"))
+        with zipfile.ZipFile(archive_path, "a") as archive:
+            for name in archive.namelist():
+                bytecode_path = py_compile.compile(
+                    archive.extract(name, directory),
+                    doraise=True,
+                    invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH,
+                )
+                archive.write(bytecode_path, f"{name}c")
+        return archive_path.read_bytes()
+
+
 class RunnerProcess:
     """A runner whose rollback script appends its release to `runs`. It has no site-packages."""
 
     def __init__(self, directory: Path, portal: FakePortal) -> None:
         self.directory, self.portal = directory, portal
-        (directory / "runner.pyz").write_bytes(build_archive("runner"))
+        (directory / "runner.pyz").write_bytes(build_compiled_archive())
         (directory / "runner.toml").write_text(CONFIGURATION.format(directory=directory))
         (directory / "runner.toml").chmod(0o600)
         self.set_script("")
