@@ -86,6 +86,7 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/released/test_data.py", (OLDEST_SNAPSHOT, NEWEST_SNAPSHOT)),
     ExtendedGroup("tests/instance/test_released_backups.py", (NEWEST_SNAPSHOT,)),
     ExtendedGroup("tests/portal/test_schema_baseline.py::test_baseline_matches_the_migrations"),
+    ExtendedGroup("tests/conventions/test_third_party_text.py::test_no_released_archive"),  # changes only at a release
     # Real third-party programs.
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py", *HELM_SMOKE_TESTS)),
     ExtendedGroup("tests/adapters/node"),
@@ -100,12 +101,16 @@ EXTENDED_GROUPS = (
             "does_not_succeed[system_docker-fails]",
             "in_reach[system_docker-subnet]",
             "[system_docker-current CLI]",
-            "generated/",
+            "names_each_difference[system_docker-15]",
         ),
     ),
     ExtendedGroup("tests/runners/docker/", CURRENT_DOCKER_SMOKE_TESTS, engine=CURRENT_DOCKER),
     ExtendedGroup("tests/runners/docker/", engine=OLDEST_COMPOSE),
     ExtendedGroup("tests/runners/docker/", engine=PODMAN),
+    ExtendedGroup(
+        "tests/runners/test_next_deployment.py::test_next_deployment_succeeds_or_is_reported_as_blocked",
+        ("-literal_tag]", "-latest]", "-variable]"),
+    ),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
     ExtendedGroup("tests/instance/test_python_versions.py", ("test_cli_and_runner",)),
@@ -131,6 +136,17 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/playbooks/test_pages.py::test_every_playbook_can_be_shown", ("[everything]",)),
     ExtendedGroup("tests/playbooks/editor/test_round_trip.py::test_step_forms_change_only", ("[everything]",)),
     ExtendedGroup("tests/playbooks/editor/test_round_trip.py::test_section_forms_change_only", ("[everything]",)),
+    # Further stories. CI keeps the generated ones, and those that roll back in a browser.
+    ExtendedGroup(
+        "tests/story_model/test_stories.py::test_recorded_story",
+        ("[harmful rollback]", "[database outage]", "[faulty release whose", "across a destructive migration]"),
+    ),
+    ExtendedGroup("tests/story_model/test_commander.py::test_recorded_story", ("migration",)),
+    ExtendedGroup(
+        "tests/story_model/test_outages_after_clock_jumps.py::test_outage_is_reported_without_blaming_the_release",
+        ("[a verified release-",),
+    ),
+    ExtendedGroup("tests/stories/test_public_status.py"),
     # Faults and restarts of whole instances.
     ExtendedGroup("tests/portal/test_warm_up.py::test_commands_import_nothing"),
     ExtendedGroup("tests/acceptance/test_faults.py", ("[paging-reset_after]",)),
@@ -143,6 +159,9 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/rollbacks/proposal/test_screens.py"),
     ExtendedGroup("tests/communications/pages/test_screens.py"),
     ExtendedGroup("tests/playbooks/screens/test_layout.py"),
+    ExtendedGroup("tests/stories/test_workspace.py"),
+    ExtendedGroup("tests/incidents/test_workspace_in_browser.py::test_long_names_and_many_incidents"),
+    ExtendedGroup("tests/metrics/test_pages_in_browser.py::test_insights_and_lists_fit_with_long_names"),
     ExtendedGroup("tests/dashboard/test_screens.py", ("test_page_is_acknowledged",)),
     ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_running_and_finished_run_fit_the_first_screen"),
     ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_finished_run_with_losses_and_flags"),

@@ -92,8 +92,14 @@ def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project
 
 
 def test_ci_runs_every_security_test_and_generated_story() -> None:
-    required = ("tests/security/", "tests/story_model/")
-    assert [group for group in tiers.EXTENDED_GROUPS if group.prefix.startswith(required)] == []
+    assert [group for group in tiers.EXTENDED_GROUPS if group.prefix.startswith("tests/security/")] == []
+    generated = [
+        f"{path.relative_to(ROOT).as_posix()}::{name}[1]"
+        for path in ROOT.glob("tests/story_model/test_*.py")
+        for name in re.findall(r"^def (test_\w*generated_story\w*)", path.read_text(), re.MULTILINE)
+    ]
+    assert generated
+    assert [node_id for node_id in generated if any(group.includes(node_id) for group in tiers.EXTENDED_GROUPS)] == []
     assert "bin/test --all " in (ROOT / ".ci" / "run").read_text()
 
 
