@@ -76,7 +76,7 @@ class MountInspector:
                     raise EngineApiError("Podman does not show the image's files there")
             except (EngineApiError, tarfile.TarError) as error:
                 yield "ok", f"{subject} is not rolled back, and could not be compared with the image ({error})."
-                continue
+                hides_code = False  # a bind mount's own changes are found without the engine
             # Without a definition, the target was never seen running here.
             if hides_code and target and self._has_target_files(mount, service, image_id):
                 yield "ok", f"{subject} is not rolled back, but still has the files that {self.version} ran with."

@@ -11,6 +11,7 @@ import pytest
 
 from apps.rollbacks.models import Rollback
 from rollback_portal.instance.terminal import LauncherError
+from rollback_portal.runner.compose import mounts
 from rollback_portal.sdk.contract import OutcomeKind
 from tests.compose.engine_specs import PODMAN
 from tests.runners.docker.adapter_host import ATTEMPT, host
@@ -181,7 +182,7 @@ def import_with_files(project, name, files):
     subprocess.run(command, input=layer.getvalue(), env=project.variables, capture_output=True, check=True)
 
 
-def test_only_mounts_that_hide_code_are_warned_about(project, host):
+def test_only_mounts_that_hide_code_are_warned_about(project, host, monkeypatch):
     for version in ("1.0", "2.0"):
         code = dict.fromkeys(("assets/a.js", "named/b.js", "source/c.py", "unused/d.js", "override/e.js"), version)
         import_with_files(project, f"site:{version}", code | {"rows/seed.db": "seed", "uploads/.gitignore": "*"})
@@ -199,6 +200,7 @@ def test_only_mounts_that_hide_code_are_warned_about(project, host):
     )
     objects = project.docker("ps", "--all", "--quiet"), project.docker("volume", "ls", "--quiet")
 
+    monkeypatch.setattr(mounts, "MAX_COMPARISON_SECONDS", 600)  # Podman on a busy machine needs more than the default
     resolved, _call = host.plan(good)
 
     paths = ("/assets", "/named", "/source", "/theme", "/rows", "/uploads", "/certificates", "/unused", "/override")
@@ -209,3 +211,9 @@ def test_only_mounts_that_hide_code_are_warned_about(project, host):
     assert [path for path in paths if f"at {path} " in list_warnings(resolved)] == expected
     assert [*resolved.risks, *resolved.mismatches] == []
     assert (project.docker("ps", "--all", "--quiet"), project.docker("volume", "ls", "--quiet")) == objects
+
+    monkeypatch.setattr(mounts, "MAX_COMPARISON_SECONDS", -1)
+    uncompared, _call = host.plan(good)
+
+    assert [path for path in paths if f"at {path} " in list_warnings(uncompared)] == ["/theme"]
+    assert sum("(it took too long)" in text for _level, text in uncompared.notes) == len(paths)
