@@ -13,6 +13,7 @@ from packaging.version import Version
 from tests import tiers
 from tests.compose.engine_specs import ENGINES
 from tests.conventions.sources import ROOT
+from tests.extended_groups import CURRENT_DOCKER_SMOKE_TESTS, EXTENDED_GROUPS, NEWEST_SNAPSHOT, OLDEST_SNAPSHOT
 
 TEST_MODULE = """
 from pathlib import Path
@@ -92,14 +93,14 @@ def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project
 
 
 def test_ci_runs_every_security_test_and_generated_story() -> None:
-    assert [group for group in tiers.EXTENDED_GROUPS if group.prefix.startswith("tests/security/")] == []
+    assert [group for group in EXTENDED_GROUPS if group.prefix.startswith("tests/security/")] == []
     generated = [
         f"{path.relative_to(ROOT).as_posix()}::{name}[1]"
         for path in ROOT.glob("tests/story_model/test_*.py")
         for name in re.findall(r"^def (test_\w*generated_story\w*)", path.read_text(), re.MULTILINE)
     ]
     assert generated
-    assert [node_id for node_id in generated if any(group.includes(node_id) for group in tiers.EXTENDED_GROUPS)] == []
+    assert [node_id for node_id in generated if any(group.includes(node_id) for group in EXTENDED_GROUPS)] == []
     assert "bin/test --all " in (ROOT / ".ci" / "run").read_text()
 
 
@@ -108,35 +109,39 @@ def test_ci_upgrades_the_oldest_and_the_newest_snapshot() -> None:
         f"[{path.parent.name}]": Version(json.loads(path.read_text())["version"])
         for path in ROOT.glob("tests/released/*/release.json")
     }
-    assert versions[tiers.OLDEST_SNAPSHOT] == min(versions.values())
-    assert versions[tiers.NEWEST_SNAPSHOT] == max(versions.values())
+    assert versions[OLDEST_SNAPSHOT] == min(versions.values())
+    assert versions[NEWEST_SNAPSHOT] == max(versions.values())
 
 
 @pytest.mark.parametrize(
     ("test", "expected"),
     [
         ("test_databases.py::test_server", {"system_docker"}),
-        (f"test_target.py::{tiers.CURRENT_DOCKER_SMOKE_TESTS[0]}", {"current_docker"}),
+        (f"test_target.py::{CURRENT_DOCKER_SMOKE_TESTS[0]}", {"current_docker"}),
         ("test_target.py::test_unlisted", set()),
     ],
     ids=["system", "current", "unlisted"],
 )
 def test_ci_selects_smoke_tests_for_each_container_engine(test: str, expected: set[str]) -> None:
     node_ids = {spec.name: f"tests/runners/docker/{test}[{spec.name}]" for spec in ENGINES}
-    extended = {name for name in node_ids for group in tiers.EXTENDED_GROUPS if group.includes(node_ids[name])}
+    extended = {name for name in node_ids for group in EXTENDED_GROUPS if group.includes(node_ids[name])}
     assert node_ids.keys() - extended == expected
-
-
-def test_smoke_tests_of_the_current_docker_exist() -> None:
-    source = "".join(path.read_text() for path in ROOT.glob("tests/runners/docker/**/test_*.py"))
-    assert [name for name in tiers.CURRENT_DOCKER_SMOKE_TESTS if f"def {name}" not in source] == []
 
 
 def test_listed_paths_and_functions_exist() -> None:
     assert [path for path in tiers.SYSTEM_DIRECTORIES if path.endswith("/") or not (ROOT / path).is_dir()] == []
-    for group in tiers.EXTENDED_GROUPS:
+    for group in EXTENDED_GROUPS:
         path, _, function = group.prefix.partition("::")
         assert (ROOT / path).exists(), group
         assert not function or f"def {function}" in (ROOT / path).read_text(), group
         smoke_files = [name for name in group.smoke_tests if name.endswith(".py")]
         assert all((ROOT / path / name).exists() for name in smoke_files), group
+
+
+def test_smoke_tests_exist() -> None:
+    """Otherwise renaming a smoke test would remove it from CI."""
+    for group in EXTENDED_GROUPS:
+        path = ROOT / tiers.get_file(group.prefix)
+        functions = [name for name in group.smoke_tests if re.fullmatch(r"test_\w+", name)]
+        source = "".join(file.read_text() for file in (path.rglob("test_*.py") if path.is_dir() else [path]))
+        assert [name for name in functions if f"def {name}" not in source] == [], group
