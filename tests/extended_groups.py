@@ -123,7 +123,7 @@ EXTENDED_GROUPS = (
     ),
     ExtendedGroup(
         "tests/detection/test_outcome_messages.py",
-        ("test_inbox_after_a_healthy_release", "test_upgrade_during_a_failure"),
+        ("test_inbox_after_a_healthy_release", "test_upgrade_during_a_failure", "test_subject_keeps_the_problem"),
     ),
     ExtendedGroup(
         "tests/detection/verification/test_assets.py",
@@ -140,7 +140,13 @@ EXTENDED_GROUPS = (
     ),
     ExtendedGroup(
         "tests/detection/verification/test_edge_failures.py",
-        ("test_health_follows_the_cause", "test_checks_and_trials_neither", "test_what_a_crash_can_cause"),
+        (
+            "test_health_follows_the_cause",
+            "test_checks_and_trials_neither",
+            "test_what_a_crash_can_cause",
+            "test_portal_and_runner_name_the_cause",
+            "test_outcome_from_another_runner_version",
+        ),
     ),
     ExtendedGroup(
         "tests/detection/verification/test_interference.py",
