@@ -43,14 +43,14 @@ CURRENT_DOCKER_SMOKE_TESTS = (
     "test_portal_does_not_offer_a_deleted_build",
 )
 
-# Slow variants of what CI already tests. A regression test for a security or data-loss fault does not belong here.
+# Tests that do not fit in CI. A regression test for a security or data-loss fault does not belong here.
 EXTENDED_GROUPS = (
     # Upgrades. The oldest snapshot passes through every migration.
     ExtendedGroup("tests/released/test_data.py", (OLDEST_SNAPSHOT, NEWEST_SNAPSHOT)),
     ExtendedGroup("tests/instance/test_released_backups.py", (NEWEST_SNAPSHOT,)),
     ExtendedGroup("tests/portal/test_schema_baseline.py::test_baseline_matches_the_migrations"),
     ExtendedGroup("tests/conventions/test_third_party_text.py::test_no_released_archive"),  # changes only at a release
-    # Real third-party programs.
+    # Real third-party software.
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py", *HELM_SMOKE_TESTS)),
     ExtendedGroup("tests/adapters/node"),
     ExtendedGroup("tests/adapters/cluster/test_rollback.py::test_workload_rolls_back_and_forward", ("[Deployment]",)),
@@ -60,8 +60,8 @@ EXTENDED_GROUPS = (
             "test_end_to_end.py",
             "test_databases.py",
             "restore_points/test_data_loss.py",
-            "in_reach[system_docker-subnet]",
-            "no_secret[system_docker-current CLI]",
+            "test_undeployed_edit_keeps_the_database_and_the_data_in_reach[system_docker-subnet]",
+            "test_responder_reads_the_error_but_no_secret[system_docker-current CLI]",
         ),
     ),
     ExtendedGroup("tests/runners/docker/", CURRENT_DOCKER_SMOKE_TESTS, engine=CURRENT_DOCKER),
@@ -106,7 +106,7 @@ EXTENDED_GROUPS = (
         "tests/readiness/test_proposal_agreement.py::test_rollback_that_is_refused_or_known_to_fail_is_not_ready",
         ("[nothing]", "[destructive_migration]", "[hosting_token_revoked]", "[approver_left]", "[team_of_one]"),
     ),
-    # Long scenarios of one feature. CI keeps the main cases, the access rules and the migrations.
+    # Long scenarios of one feature. CI keeps the main cases and the access rules.
     ExtendedGroup(
         "tests/detection/test_confirmed_response.py::test_failure_sends_each_person_one_page_and_one_outcome"
     ),

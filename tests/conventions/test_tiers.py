@@ -142,6 +142,6 @@ def test_smoke_tests_exist() -> None:
     """Otherwise renaming a smoke test would remove it from CI."""
     for group in EXTENDED_GROUPS:
         path = ROOT / tiers.get_file(group.prefix)
-        functions = [name for name in group.smoke_tests if re.fullmatch(r"test_\w+", name)]
+        functions = [match[1] for name in group.smoke_tests if (match := re.fullmatch(r"(test_\w+)(\[.*)?", name))]
         source = "".join(file.read_text() for file in (path.rglob("test_*.py") if path.is_dir() else [path]))
         assert [name for name in functions if f"def {name}" not in source] == [], group
